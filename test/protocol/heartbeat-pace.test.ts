@@ -17,18 +17,18 @@ function beatsOf(offsetMs: number, firstMs: number, count: number): number[] {
   });
 }
 
-test('nodes at rest beat at the same moments, whatever their own clocks show', () => {
+test('idle nodes send heartbeats at the same moments, whatever their own clocks show', () => {
   const beats = beatsOf(0, 70, 3);
   expect(beats).toEqual([REST_MS, 2 * REST_MS, 3 * REST_MS]);
   expect(beatsOf(1_000_037, 1_000_190, 3)).toEqual(beats.map((beatMs) => 1_000_000 + beatMs));
 });
 
-test('no pause is longer than that between two heartbeats at rest', () => {
+test('the next heartbeat is never more than one idle interval away', () => {
   for (let firstMs = 0; firstMs < REST_MS; firstMs += 7)
     expect(beatsOf(0, firstMs, 1)[0]! - firstMs).toBeLessThanOrEqual(REST_MS);
 });
 
-test('a node that is busy beats an interval after its latest beat', () => {
+test('a busy node sends its next heartbeat one interval after the last', () => {
   const pace = new HeartbeatSchedule(INTERVAL_MS);
   pace.latest(70);
   expect(pace.nextMs).toBe(70 + INTERVAL_MS);

@@ -211,7 +211,7 @@ describe('with read repair', () => {
     expect(read(2, 'a', 10)).not.toThrow();
   });
 
-  it('alone: without it they may', () => {
+  it('turned off, a quorum read may return an older value than an earlier read', () => {
     keys = create(false, 0);
     keys.callWrite('k', 'a', 0, 2);
     keys.callWrite('k', 'b', 0, 2);

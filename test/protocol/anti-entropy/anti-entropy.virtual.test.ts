@@ -234,7 +234,7 @@ describe('a comparison of two replicas', () => {
     expect(pair.node('n2').contents.read(B, key(1000))).toBeUndefined();
   });
 
-  it('does not compare with a node that means other slots by the group', () => {
+  it('is abandoned if the nodes disagree about the slots of the group', () => {
     const pair = new RepairPair();
     pair.node('n1').contents.put(B, key(1), value(1), versionAt(20), 0);
     pair.node('n2').core.setGroups([{ group: 1, members: ['n1', 'n2'], slots: [1, 2, 3] }]);
@@ -255,7 +255,7 @@ describe('sessions', () => {
     expect(new Set(pair.fingerprints()).size).toBe(1);
   });
 
-  it('end when the other side goes out of reach, and are made up for when it is back', () => {
+  it('are abandoned when the peer becomes unreachable, and repeated when it returns', () => {
     const pair = new RepairPair({ options: { intervalMs: 60_000 } });
     pair.node('n1').core.requestRound('n2');
     pair.lose = () => true;

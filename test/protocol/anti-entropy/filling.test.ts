@@ -108,7 +108,7 @@ describe('a replica that has lost its disk', () => {
     }
   });
 
-  it('counts no comparison that began before the writes of its former life had ended', () => {
+  it('counts no comparison that began before the writes of its previous incarnation had ended', () => {
     const bench = new Bench([bucket(3, 2)]);
     bench.nowMs -= 1;
     bench.compare('n2', { forMs: 50 });
@@ -211,7 +211,7 @@ describe('replicas that have lost their disks together', () => {
     expect(bench.isFilling).toBe(false);
   });
 
-  it('take no word of a peer for its next life', () => {
+  it('discard the comparisons with a peer when that peer is reset', () => {
     const bench = new Bench([bucket(3, 2)]);
     bench.compare('n2', { filling: true });
     bench.compare('n3', { filling: true });

@@ -47,7 +47,7 @@ test('a new replica goes on without old ones that were told to leave and are gon
   expect(isDoneWithout(['n2', 'n3'])).toBe(true);
 });
 
-test('a new replica soon goes on without old ones that are given up, and says for whom it waits before', () => {
+test('a new replica names the old ones that it waits for, and finishes once they are given up', () => {
   let isDone = false;
   const refill = new Refill({ self: 'n4', filled: () => (isDone = true) });
   const before = ['n1', 'n2', 'n3'];
@@ -67,7 +67,7 @@ test('a new replica waits for a majority of the old ones that may come back', ()
   expect(isDoneWithout(['n2'])).toBe(false);
 });
 
-test('a new replica reports slots of which it has everything, after a while also without others', () => {
+test('a new replica reports its complete slots after a delay, while others are still filling', () => {
   const reports: (readonly (readonly string[])[])[] = [];
   const refill = new Refill({ self: 'n4', filled: (lacking) => reports.push(lacking) });
   const slow = ['n1', 'n5'];

@@ -30,7 +30,7 @@ describe('instances of which each has an owner', () => {
     for (let index = 1; index <= 20; index++) expect(network.decide(index)).toBe(`v${index}`);
   });
 
-  it('have accepted nothing when they are seen for the first time, which is less than the ballot of their owner', () => {
+  it('keep the value of their owner when a member that has never seen them revokes them', () => {
     const network = new InstanceNetwork();
     // Only n2 receives the proposal, and then n1 crashes.
     network.filter = (from, to) => from !== 'n1' || to === 'n2';
@@ -131,7 +131,7 @@ describe('instances of which each has an owner', () => {
       for (let index = 1; index <= 30; index++) expect(network.at(id).getContent(index)).toHaveLength(0);
   });
 
-  it('tell the highest one that is known, also when it has been done with', () => {
+  it('report the highest known instance in max, also after done', () => {
     const network = new InstanceNetwork();
     expect(network.at('n1').max()).toBe(0);
     network.propose('n3', 6, 'far');

@@ -8,7 +8,7 @@ import { runSeed } from './swarm.js';
 
 const SEEDS = effort(20);
 
-it('takes back nothing that a client was told who asked for one replica, and goes on after healing', () => {
+it('loses no write that was acknowledged with one replica, and goes on after healing', () => {
   const sums = { epochs: 0, told: 0, readsServed: 0, dropped: 0, voided: 0, snapshots: 0 };
   for (let seed = 1; seed <= SEEDS; seed++) {
     try {
@@ -64,14 +64,14 @@ function named(id: string, options: Partial<LogCoreOptions> = {}): PrimaryCore {
   });
 }
 
-it('has a person name even a replica that may have lost something, when its primary is gone', () => {
+it('lets an operator appoint a replica that may have lost entries, when its primary is gone', () => {
   const core = named('n2', { recoveryTimeoutMs: 3_600_000 });
   expect(core.appoint('n2', 10)).toBe(true);
   core.tick(20);
   expect(core.status().role).toBe('leader');
 });
 
-it('has a primary give its place up when it hears of the epoch of a newly named one, before that one leads', () => {
+it('makes a primary step down when it hears the epoch of an appointed one that does not lead yet', () => {
   const [first, second] = [named('n1'), named('n2')];
   first.tick(1);
   expect(first.status().role).toBe('leader');

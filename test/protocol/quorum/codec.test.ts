@@ -123,7 +123,7 @@ describe('batches of mutations', () => {
     );
   });
 
-  it('stand as they have always stood: journals and hints are read by later versions', () => {
+  it('keep their byte format, because later versions read journals and hints', () => {
     const batch = batchOf([
       {
         bucketId: 3,

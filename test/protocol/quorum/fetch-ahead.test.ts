@@ -16,7 +16,7 @@ const itemsOf = (count: number, bucketOf: (position: number) => number = () => 1
   Array.from({ length: count }, (_, i) => ({ bucketId: bucketOf(i), key: Buffer.from(`k${i}`) }));
 
 describe('records of many keys', () => {
-  test('are fetched together, and their tokens told', () => {
+  test('are fetched together, and their key hashes are returned', () => {
     const store = new NotingStore();
     const items = itemsOf(20);
     const tokens = items.map(({ key }) => computeKeyHash(key));

@@ -99,7 +99,7 @@ describe('a network of quorum cores', () => {
     expect(traces[0]).toBe(traces[1]);
   });
 
-  it('exercises what it is there for', () => {
+  it('exercises restamps, hints, read repairs, speculative reads and crashes', () => {
     const sum = { restamped: 0, hinted: 0, readRepairs: 0, speculativeReads: 0, crashes: 0 };
     for (const seed of [1, 2, 3, 4, 5, 6]) {
       const world = network(seed, { faults: swarm(seed, 6) });
@@ -153,7 +153,7 @@ describe('the checks of the network', () => {
     return caught;
   }
 
-  it('catch a store that swallows writes in the name of newer ones', () => {
+  it('catch a store that wrongly drops writes as outdated', () => {
     expect(violations(() => new SwallowingStore())).toContain('hidden');
   });
 

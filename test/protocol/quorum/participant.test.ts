@@ -70,7 +70,7 @@ describe('mutations of another coordinator', () => {
     });
   });
 
-  it('whose version stands for another record already are told to be stamped above it, whichever of the two is kept', () => {
+  it('with the version of a different stored record get the note `newer`, whichever record wins', () => {
     const kept = ['x', 'y'].map((first) => {
       const bench = new BenchCore();
       bench.holds('k', first, 7);
@@ -86,7 +86,7 @@ describe('mutations of another coordinator', () => {
     expect(kept[0]).toBe(kept[1]);
   });
 
-  it('refused below a purge or flush are told of the version that hides them', () => {
+  it('below a purge get the note `newer` with the purged version', () => {
     const bench = new BenchCore();
     bench.store.purgedThrough = 50;
     bench.step('n2', mutate(1, batchOf(mutation('k', 'v', 20))));
@@ -114,7 +114,7 @@ describe('mutations of another coordinator', () => {
     expect(bench.take().journal).toEqual([]);
   });
 
-  it('take the clock along', () => {
+  it('advance the local clock past their versions', () => {
     const bench = new BenchCore();
     const ahead = bench.version(700);
     bench.step('n2', mutate(1, batchOf(mutation('k', 'v', ahead))));

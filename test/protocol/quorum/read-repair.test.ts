@@ -27,7 +27,7 @@ function readThatMendsN2(): { bench: BenchCore; ends: ReadEnd[] } {
 }
 
 describe('read repair within r', () => {
-  it('mends this node before the answer, in store and journal', () => {
+  it('repairs this node before the answer, in store and journal', () => {
     const bench = new BenchCore();
     bench.holds('k', 'old', 5);
     const ends = bench.read('k', { replicas: THREE });
@@ -221,7 +221,7 @@ describe('read repair beyond r', () => {
     expect(looks()).toBe(LIMITS.maxReadRepairChecksPerSecond / 10);
   });
 
-  it('mends who answers late and stale', () => {
+  it('repairs a replica whose late response is stale', () => {
     const bench = new BenchCore();
     bench.holds('k', 'v', 9);
     const ends = bench.read('k', { replicas: THREE });

@@ -100,7 +100,7 @@ describe('a read of several replicas', () => {
     expect(found(ends)).toBe('new');
   });
 
-  it('needs no second question for a deletion', () => {
+  it('needs no second request if the newest version is a tombstone', () => {
     const bench = new BenchCore();
     const ends = bench.read('k', { replicas: ELSEWHERE, r: 2, repair: false });
     bench.take();
@@ -109,7 +109,7 @@ describe('a read of several replicas', () => {
     expect(ends).toEqual([{ record: { value: Buffer.alloc(0), version: 9, expiresAtMs: DELETED_MS } }]);
   });
 
-  it('gets along when the holder has lost the record before it was asked again', () => {
+  it('returns the older record if the holder of the newest has lost it before the second request', () => {
     const bench = new BenchCore();
     const ends = bench.read('k', { replicas: ELSEWHERE, r: 2, repair: false });
     bench.take();

@@ -4,7 +4,7 @@ import { highestVersionAt } from '../../../src/protocol/time/hybrid-clock.js';
 import { BenchCore, ELSEWHERE, mutationsOf, THREE, TIMING } from './bench-core.js';
 
 describe('a write that comes with its version', () => {
-  it('has it here, on its way and in its answer', () => {
+  it('keeps that version in the journal and in its outcome', () => {
     const bench = new BenchCore();
     const version = bench.version();
     const outcomes = bench.write('k', 'v', { replicas: THREE, version });

@@ -244,7 +244,7 @@ describe('writes of one replica’s memory while the others lag behind', () => {
   });
 });
 
-describe('a write where this not ade is not a replica', () => {
+describe('a write where this node is not a replica', () => {
   it('is acknowledged by w others and touches neither store nor journal', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'v', { replicas: ELSEWHERE, w: 2, durable: true });
@@ -374,7 +374,7 @@ describe('a write that meets a newer version', () => {
     expect(bench.core.statistics().restamped).toBe(1);
   });
 
-  it('takes its clock along, so that the next write need not be stamped again', () => {
+  it('advances the clock, so that the next write needs no restamp', () => {
     const bench = new BenchCore();
     bench.write('k', 'mine', { replicas: ELSEWHERE, w: 2 });
     bench.take();
@@ -550,7 +550,7 @@ describe('a write with members away', () => {
     expect(bench.core.statistics().unackedBytes).toBe(0);
   });
 
-  it('that went after the write came is a timeout, told at the next tick', () => {
+  it('times out at the next tick if a needed replica became unreachable after it began', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'v', { replicas: THREE, w: 3 });
     bench.core.setReachable('n3', false);

@@ -58,7 +58,7 @@ describe('a network of members', () => {
     expect(network.deaths).toEqual([]);
   });
 
-  test('finds together again after each side has declared the other dead', () => {
+  test('converges after a partition in which each side has declared the other dead', () => {
     for (let seed = 1; seed <= effort(10, 2); seed++) {
       const network = new SwimNetwork({ seed, nodes: 6 });
       network.run(1000);
@@ -169,7 +169,7 @@ function wreak(network: SwimNetwork, what: Mischief, who: string, other: string)
   }
 }
 
-describe('after any mischief', () => {
+describe('after random faults', () => {
   // Incarnations that go back are caught by the network as it runs.
   test('all who live are seen alive by all within a bounded time, and the dead are dead everywhere', () => {
     fc.assert(

@@ -36,7 +36,7 @@ describe(`${NODES} members`, () => {
     expect(report.messagesPerNodePeriod).toBeCloseTo(2, 1);
   });
 
-  test('with a tenth of all messages lost suspect some, wrong hardly any, and none for good', () => {
+  test('with a tenth of all messages lost declare few live members dead, and none permanently', () => {
     const report = run(0.1, 8000, 1);
     expect(report.suspicionsPerNodeHour).toBeGreaterThan(0);
     expect(report.suspicionsPerNodeHour).toBeLessThan(60);

@@ -154,7 +154,7 @@ describe('SWIM 4.1: dissemination by piggybacking', () => {
     }
   });
 
-  test('does not spread that members which were alive are', () => {
+  test('spreads no update about a member that was already alive', () => {
     const node = new Single(OTHERS);
     for (const other of OTHERS) node.hear(other, 'ping', { incarnation: 1000 });
     node.sent();
@@ -208,7 +208,7 @@ describe('SWIM 4.2: suspicion before death', () => {
     ]);
   });
 
-  test('a node contradicts bad news of itself by a higher incarnation, once', () => {
+  test('a suspected node refutes the suspicion with a higher incarnation, once', () => {
     const node = new Single(OTHERS);
     node.sent();
     for (const from of ['b', 'c']) node.hear(from, 'ping', { updates: [update('a', 'suspect', 6, 'd')] });
@@ -219,7 +219,7 @@ describe('SWIM 4.2: suspicion before death', () => {
     expect(node.core.statistics().refutations).toBe(1);
   });
 
-  test('a node that is told old bad news says again how it is', () => {
+  test('a node that is declared dead under an old incarnation announces its current one', () => {
     const node = new Single(OTHERS, {}, 50);
     node.sent();
     node.hear('b', 'ping', { updates: [update('a', 'dead', 3)] });
@@ -227,7 +227,7 @@ describe('SWIM 4.2: suspicion before death', () => {
     expect(answer!.message.updates).toEqual([update('a', 'alive', 50)]);
   });
 
-  test('bad news of an incarnation that is past are answered with the present one', () => {
+  test('a suspicion of an old incarnation is answered with the current one', () => {
     const node = new Single(OTHERS);
     node.hear('c', 'ping', { incarnation: 9 });
     node.hear('b', 'ping', { updates: [update('c', 'suspect', 8, 'b')] });
@@ -336,7 +336,7 @@ describe('the dead', () => {
     expect(node.sent()[0]!.message.updates[0]).toEqual(update('c', 'dead', 4));
   });
 
-  test('live again with the first word under a higher incarnation', () => {
+  test('are alive again with their first message under a higher incarnation', () => {
     const node = deadNode();
     node.hear('c', 'ack', { incarnation: 5 });
     expect(node.stateOf('c')).toBe('alive');
@@ -365,7 +365,7 @@ describe('the dead', () => {
     expect(node.sent()[0]!.message.updates).toContainEqual(update('c', 'dead', 4));
   });
 
-  test('that come back with a lower incarnation are told how far their former life had come', () => {
+  test('that return with a lower incarnation learn their previous one, and exceed it', () => {
     const node = new Single(OTHERS);
     node.hear('c', 'ping', {
       incarnation: 900,
@@ -479,7 +479,7 @@ describe('Lifeguard: suspicion that shrinks', () => {
     expect(lives[3]).toBe(shortestMs);
   });
 
-  test('the same accuser twice is one', () => {
+  test('repeated accusations of one member count once', () => {
     expect(lifeMs(['b', 'b', 'b', 'b'])).toBe(lifeMs(['b']));
   });
 
@@ -556,7 +556,7 @@ describe('load digests', () => {
 });
 
 describe('the next deadline', () => {
-  test('is never behind what a tick does', () => {
+  test('is never later than the next message or event', () => {
     const node = new Single(OTHERS);
     node.hear('b', 'ping', { updates: [update('c', 'suspect', 1, 'b')] });
     for (let i = 0; i < 500; i++) {

@@ -118,7 +118,7 @@ describe('cluster time', () => {
     expect(net.machines.every(({ time }) => time.isAgreed)).toBe(true);
   });
 
-  test('is not left again for the own clock while others have yet to agree', () => {
+  test("does not revert to a node's own clock while others have yet to agree", () => {
     const net = new TimeNet([3000, 0, 0, 0, 0]);
     for (const from of [1, 2, 3, 4]) net.report(from, 0);
     expect(Math.abs(net.aheadMs()[0]!)).toBeLessThan(50);
@@ -128,7 +128,7 @@ describe('cluster time', () => {
     for (const ahead of net.aheadMs()) expect(Math.abs(ahead)).toBeLessThan(50);
   });
 
-  test('is not left for the one wrong clock while the third node has yet to agree', () => {
+  test('does not follow the one wrong clock while the third node has yet to agree', () => {
     const net = new TimeNet([0, 0, HOUR_MS]);
     net.report(0, 2);
     net.report(1, 2);
@@ -224,7 +224,7 @@ describe('a report of the time', () => {
     );
   });
 
-  test('is refused when it is cut short or no time', () => {
+  test('is rejected if it is truncated or its offset is out of range', () => {
     const whole = encode(timeReport, report);
     for (let length = 0; length < whole.length; length++)
       expect(() => decode(timeReport, whole.subarray(0, length))).toThrow(DecodeError);

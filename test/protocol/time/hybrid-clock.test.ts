@@ -14,7 +14,7 @@ const NOW = VERSION_EPOCH_MS + 70_000_000_000;
 const DRIFT_MS = 2000;
 
 describe('versions', () => {
-  it('are taken apart into what they were made of, up to the last one before 2^53', () => {
+  it('decompose into their time, counter and ordinal, up to the largest safe integer', () => {
     fc.assert(
       fc.property(fc.nat(2 ** 40 - 1), fc.nat(63), fc.nat(127), (sinceEpoch, counter, ordinal) => {
         const version = composeVersion(VERSION_EPOCH_MS + sinceEpoch, counter, ordinal);
@@ -120,7 +120,7 @@ describe('the hybrid clock', () => {
     );
   });
 
-  it('lets keys share the latest version when it gives more than the time has', () => {
+  it('reuses the latest version rather than running far ahead of the wall clock', () => {
     const clock = new HybridClock(3, 2000);
     const wallMs = VERSION_EPOCH_MS + 1_000_000;
     const given = Array.from({ length: 200_000 }, () => clock.nextOrLatest(wallMs));

@@ -100,7 +100,7 @@ describe('a simulated clock', () => {
   });
 });
 
-describe('seeded chance', () => {
+describe('SeededRandom', () => {
   it('repeats itself for one seed and differs between seeds and forks', () => {
     const draw = (random: SeededRandom): number[] => Array.from({ length: 8 }, () => random.next());
     expect(draw(new SeededRandom('7'))).toEqual(draw(new SeededRandom('7')));
