@@ -35,7 +35,7 @@ interface Message {
 export interface PowerOptions {
   /** With one node the application opens the directory itself. */
   readonly nodes: number;
-  readonly storage: object;
+  readonly storage: Readonly<Record<string, string>>;
   /** Further buckets of a directory, each named after its engine. */
   readonly engines?: readonly string[];
 }
@@ -199,7 +199,7 @@ export class PowerDrill {
   }
 
   async #start(root: string, args: readonly string[]): Promise<TracedProcess> {
-    const traced = await TracedProcess.start(this.#disk, root, args);
+    const traced = await TracedProcess.start(this.#disk, root, args, this.#options.storage.sync === 'never');
     this.#processes.push(traced);
     return traced;
   }

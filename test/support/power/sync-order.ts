@@ -69,12 +69,16 @@ export class SyncOrder {
   readonly #replaced = new Set<string>();
   readonly #syncingDescriptors = new Set<number>();
   readonly #unfinished = new Map<string, Call>();
+  readonly #defersSyncs: boolean;
+  /** The files that were synced since the last write to `log.end`. */
+  readonly #newlySynced = new Set<string>();
   #steps: DiskStep[] = [];
   #line = 0;
   #commitLine = 0;
 
   /** Only files below `root` count. `existing` are those that the process finds there. */
-  constructor(root: string, existing: readonly string[]) {
+  constructor(root: string, existing: readonly string[], defersSyncs = false) {
+    this.#defersSyncs = defersSyncs;
     this.#root = root;
     this.#existing = new Set(existing);
     // A start cannot know whether the last process was killed before it had synced its newest segment.
@@ -136,8 +140,11 @@ export class SyncOrder {
   #checkAcknowledgement(): void {
     const step = 'an acknowledgement';
     for (const path of this.#existing)
-      if (SEGMENT.test(path)) this.requireDurable(step, path);
-      else if (SMALL_FILE.test(path) || (STORE.test(path) && !this.#replaced.has(path)))
+      if (SEGMENT.test(path)) {
+        // A log with deferred syncs goes on writing during a sync, and `log.end` then names only the batches before that sync.
+        if (!(this.#defersSyncs && this.#newlySynced.delete(path))) this.#requireContent(step, path);
+        this.#requireName(step, path);
+      } else if (SMALL_FILE.test(path) || (STORE.test(path) && !this.#replaced.has(path)))
         this.#requireName(step, path);
   }
 
@@ -185,6 +192,7 @@ export class SyncOrder {
   }
 
   #sync(synced: string, beganLine: number): void {
+    this.#newlySynced.add(synced);
     if ((this.#contents.get(synced) ?? beganLine) < beganLine) this.#contents.delete(synced);
     const isCovered = ([path, line]: [string, number]): boolean =>
       dirname(path) === synced && line < beganLine;

@@ -26,10 +26,15 @@ export class TracedProcess {
   }
 
   /** The process writes below `root`. */
-  static async start(disk: LoopDisk, root: string, args: readonly string[]): Promise<TracedProcess> {
+  static async start(
+    disk: LoopDisk,
+    root: string,
+    args: readonly string[],
+    defersSyncs = false,
+  ): Promise<TracedProcess> {
     const path = `${disk.directory}.trace${++traces}`;
     const descriptor = openSync(path, 'w+');
-    const order = new SyncOrder(root, disk.list());
+    const order = new SyncOrder(root, disk.list(), defersSyncs);
     // With -D the child of this process is Node.js itself, so a signal reaches it at once.
     const [program, ...words] = [
       ...disk.wrapper,
