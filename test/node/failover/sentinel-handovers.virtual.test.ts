@@ -172,6 +172,8 @@ test('SENTINEL MASTER names the next master only when the former holds its write
   await untilSwitched();
   lookup.send('SENTINEL MASTER mymaster');
   await lookup.hears('quorum');
+  // node-redis closes this connection before it leaves the master.
+  lookup.end();
   writer.send('INCR k');
   await world.pass(450);
   expect(writer.received).toBe('');

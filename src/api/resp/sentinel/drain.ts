@@ -93,7 +93,7 @@ export class WriteDrain {
   awaitLeaving(clients: readonly ClientSession[], nowMs: number): void {
     const { leaveMs } = this.#options;
     this.#leaving = { clients, untilMs: nowMs + leaveMs };
-    this.#releaseAfter(leaveMs);
+    this.releaseAfter(leaveMs);
   }
 
   /** Releases the holds early if all clients have left. Returns whether the drain is over. */
@@ -105,10 +105,10 @@ export class WriteDrain {
   }
 
   release(): void {
-    this.#releaseAfter(CLOSING_MS);
+    this.releaseAfter(CLOSING_MS);
   }
 
-  #releaseAfter(delayMs: number): void {
+  releaseAfter(delayMs: number): void {
     this.#peers.responses.delete(this.#id);
     for (const node of this.#requestedAtMs.keys()) {
       const afterMs = node === this.#change.from.id ? delayMs : Math.min(delayMs, OTHERS_HOLD_MS);

@@ -15,7 +15,7 @@ const HANDOVER_MS = 3000;
 /** A master that is cut off closes its connections after this time at the earliest (`node/isolation.ts`). */
 const CUT_OFF_MS = 1500;
 /** With the wait for an election, the timeout stays below the second that clients give a Sentinel. */
-const LOOKUP_DRAIN: DrainOptions = { timeoutMs: 500, leaveMs: 500, includesOthers: false };
+const LOOKUP_DRAIN: DrainOptions = { timeoutMs: 500, leaveMs: 1000, includesOthers: false };
 
 export class Handovers {
   readonly peers: SentinelPeers;
@@ -24,7 +24,7 @@ export class Handovers {
   readonly #announcers: readonly Announcer[];
   readonly #leaving = new Set<WriteDrain>();
   /** The look-ups that wait for a drain. A connection has at most one. */
-  readonly #lookups = new Map<WriteDrain, (nowMs: number) => void>();
+  readonly #lookups = new Map<WriteDrain, () => void>();
   /** The last master that this node has known, with its group and the last tick at which it was the master. */
   #master: NodeDescription | undefined;
   #group = 0;
@@ -96,19 +96,17 @@ export class Handovers {
       return;
     const drain = new WriteDrain(this.peers, change, LOOKUP_DRAIN);
     await new Promise<void>((resolve) => {
-      this.#lookups.set(drain, (nowMs) => {
-        drain.awaitLeaving([client], nowMs);
-        resolve();
-      });
+      this.#lookups.set(drain, resolve);
       this.#pollLookup(drain, startMs, 0);
     });
   }
 
   #pollLookup(drain: WriteDrain, nowMs: number, lateMs: number): void {
     if (!drain.poll(nowMs, lateMs)) return;
-    this.#lookups.get(drain)?.(nowMs);
+    // node-redis closes the look-up's connection before it leaves the master, so that close must not end the hold.
+    drain.releaseAfter(LOOKUP_DRAIN.leaveMs);
+    this.#lookups.get(drain)?.();
     this.#lookups.delete(drain);
-    this.#leaving.add(drain);
   }
 
   tick(nowMs: number, lateMs: number, hasMaster: boolean): void {
