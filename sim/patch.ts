@@ -3,17 +3,21 @@
  * `patchHidden` finds methods by name that are protected or private in TypeScript, but never `#private` ones.
  */
 
+/** An inherited method must become inherited again, because a copy in the subclass would hide all later patches of its base class. */
+function replaceProperty(target: object, name: PropertyKey, value: unknown): () => void {
+  const isOwn = Object.hasOwn(target, name);
+  const original: unknown = Reflect.get(target, name);
+  Object.assign(target, { [name]: value });
+  return () => void (isOwn ? Reflect.set(target, name, original) : Reflect.deleteProperty(target, name));
+}
+
 /** Replaces a method until the returned function is called. */
 export function patchMethod<T extends object, K extends keyof T>(
   target: T,
   name: K,
   wrap: (original: T[K]) => T[K],
 ): () => void {
-  const original = target[name];
-  target[name] = wrap(original);
-  return () => {
-    target[name] = original;
-  };
+  return replaceProperty(target, name, wrap(target[name]));
 }
 
 /** Replaces a getter until the returned function is called. */
@@ -34,10 +38,9 @@ export type HiddenMethod = (receiver: object, args: unknown[], next: (args: unkn
 export function patchHidden(target: object, name: string, replacement: HiddenMethod): () => void {
   const original: unknown = Reflect.get(target, name);
   if (typeof original !== 'function') throw new TypeError(`there is no method ${name} to patch`);
-  Reflect.set(target, name, function (this: object, ...args: unknown[]): unknown {
+  return replaceProperty(target, name, function (this: object, ...args: unknown[]): unknown {
     return replacement(this, args, (changed) => Reflect.apply(original, this, changed));
   });
-  return () => Reflect.set(target, name, original);
 }
 
 /** Undoes several patches, the last one first. */
