@@ -1,8 +1,9 @@
 /** A trial has no undo, so the writes of a transaction that rolls back must not reach the log through one. */
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { Node } from '../../src/node/node.js';
+import { BucketKeySpace } from '../../src/store/buckets/bucket-key-space.js';
 import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
@@ -28,6 +29,21 @@ test.each([
   });
   expect(await world.run(node, increment, { client })).toBe(2);
   expect(plain(replies[0]!)).toMatch(/^-WRONGTYPE/);
+});
+
+test('an atomic transaction saves a large value once, however often it changes it', async () => {
+  const world = new NodeWorld('large undo', 1);
+  const [node] = (await world.startAll({ buckets: [{ ...SPREAD_BUCKET, keys: 'together' }] })) as [Node];
+  await world.run(node, ['SETRANGE', 'large', 9999, 'x']);
+  const restore = vi.spyOn(BucketKeySpace.prototype, 'restoreRecord');
+  onTestFinished(() => restore.mockRestore());
+  const commands = [
+    ['quoin.atomic', 'large'],
+    ...Array.from({ length: 20 }, () => ['APPEND', 'large', 'y']),
+    ['RPUSH', 'large', 'x'],
+  ].map(([name, ...words]) => ({ bucketId: 0, definition: command(name!), args: words.map(bytes) }));
+  await world.run(node, ['quoin.exec', ...encodeTransaction(bytes('large'), [], commands)]);
+  expect([await world.run(node, ['STRLEN', 'large']), restore.mock.calls.length]).toEqual([10_000, 1]);
 });
 
 test('the check of a range has the same result in a trial and in the log', async () => {
