@@ -25,6 +25,10 @@ const ISO_TEXT = /^\d{4}-(0[1-9]|1[0-2])(-[0-3]\d(T\d\d.*)?)?$/;
 const STORED_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 /** Such text sorts among stored dates as its time does. Text with an offset from UTC does not. */
 const START_OF_DATE = /^\d{4}(-\d\d){0,2}(-|T[\d:.]*Z?)?$/;
+/** Text that begins with a year sorts among ISO dates, and one repeated character, as in `zzz`, is meant to sort outside them. */
+const BOUND_OF_ISO_TEXT = /^\d{0,4}$|^\d{4}-|^(.)\1*$/u;
+/** Only a schema that takes every value returns this one. */
+const ANY_VALUE = Symbol('any value');
 
 const describeType = (value: unknown): string =>
   typeof value === 'string' ? 'text' : `a ${getTypeTag(value).toLowerCase()}`;
@@ -33,10 +37,16 @@ function decodeField(base: string, { leading }: FieldBound, key: Buffer): unknow
   return decodeTuple(key.toString('utf8', base.length))[leading.length];
 }
 
+/** Returns whether the bound is text such as `String(date)`, and the key an ISO date. */
+function isOtherDateForm(stored: unknown, value: unknown): boolean {
+  return typeof value === 'string' && ISO_TEXT.test(String(stored)) && !BOUND_OF_ISO_TEXT.test(value);
+}
+
 /** Returns whether the key alone proves the bound's type. Dates are stored as text, so their form has to tell them apart. */
 function matchesKey(base: string, bound: FieldBound, key: Buffer): boolean {
   const [{ value }, stored] = [bound, decodeField(base, bound, key)];
   if (typeof stored !== 'string') return typeof stored === typeof value;
+  if (isOtherDateForm(stored, value)) return false;
   if (typeof value === 'string') return !STORED_DATE.test(stored) || START_OF_DATE.test(value);
   return typeof value === 'object' && ISO_TEXT.test(stored);
 }
@@ -111,11 +121,17 @@ export class BoundTypeChecker {
     const read = await readAs(stored);
     // A key that the schema rejects or converts sorts as it is stored, whatever the schema would keep.
     const isCurrent = toKeyScalar(read) === stored;
-    if (isCurrent && typeof read === typeof value) return undefined;
-    if (isCurrent && findDifferingPath(value, await readAs(toKeyScalar(value))) === undefined)
-      return undefined;
-    const storedType = STORED_DATE.test(String(stored)) ? 'a date' : describeType(stored);
-    return `table '${name}': a range has ${describeType(value)} for the field ${field}, which holds ${isCurrent ? describeType(read) : storedType}`;
+    const describe = (held: string) =>
+      `table '${name}': a range has ${describeType(value)} for the field ${field}, which holds ${held}`;
+    if (!isCurrent) return describe(STORED_DATE.test(String(stored)) ? 'a date' : describeType(stored));
+    const isAccepted =
+      typeof read === typeof value ||
+      findDifferingPath(value, await readAs(toKeyScalar(value))) === undefined;
+    if (!isAccepted) return describe(describeType(read));
+    // The schema's consent proves nothing in the cases below. But a right bound may find no rows, once those of its kind are gone.
+    if (firstKey === undefined) return undefined;
+    if (isOtherDateForm(stored, value)) return describe('dates as ISO text');
+    return (await readAs(ANY_VALUE)) === ANY_VALUE ? describe(describeType(read)) : undefined;
   }
 
   async #readNeighbours(

@@ -182,9 +182,11 @@ export function checkClearOptions(layout: TableLayout, options: unknown): void {
 }
 
 /** A caller who passes a range, a key or the name of an index does not mean to lose the whole table. */
-export function checkDropOptions(options: unknown = {}): void {
+export function checkDropOptions({ key }: TableLayout, options: unknown = {}): void {
+  // A held lock has a token, and so may the key of a table.
+  const selectors = [...CLEAR_BOUNDS, ...key.filter((field) => !CLEAR_OPTIONS.includes(field))];
   const isOptions = typeof options === 'object' && !Array.isArray(options);
-  if (!isOptions || CLEAR_BOUNDS.some((name) => name in (options ?? {})))
+  if (!isOptions || selectors.some((name) => name in (options ?? {})))
     throw new QuoinError('WRONG_ARGUMENTS', 'drop deletes the whole table, and takes no range, key or name', {
       remedy: 'Use clear for a range, delete for a row, and dropIndex for an index.',
     });

@@ -70,6 +70,23 @@ test('clear rejects a date for serial numbers that only resemble months', async 
   await expect(parts.clear({ to: [toDay(1) as never] })).rejects.toThrow('a date for the field serial');
 });
 
+test.each([
+  ['a field of any type', z.any(), [1, 2, 3], '2', 2],
+  ['ISO times', z.string(), [1, 2, 3].map((day) => toDay(day).toJSON()), String(toDay(2)), '2020-01-02'],
+  ['ISO days', z.iso.date(), ['2020-01-01', '2020-01-02', '2020-01-03'], '20200102', '2020-01-02'],
+])('clear judges its bound by the stored keys of %s', async (_kind, id, ids, wrong, right) => {
+  const things = bucket.table('things', z.object({ id }), { key: ['id'] });
+  await things.setMany(ids.map((id) => ({ id })));
+  await expect(things.clear({ to: [wrong] })).rejects.toThrow('for the field id');
+  expect([await things.clear({ prefix: [wrong] }), await things.clear({ to: [right] })]).toEqual([0, 1]);
+});
+
+test('clear takes text that only marks an end of ISO days', async () => {
+  const days = bucket.table('days', z.object({ day: z.string() }), { key: ['day'] });
+  await days.setMany(['2020-01-01', '2020-01-02'].map((day) => ({ day })));
+  expect([await days.clear({ to: ['2020-01-01~'] }), await days.clear({ to: ['zzz'] })]).toEqual([1, 1]);
+});
+
 test('a read warns of a bound of another type, also in an index', async () => {
   const warnings = recordWarnings();
   const byDay = (await openReadings()).index('byDay');
@@ -104,11 +121,14 @@ test('a filter fills its page from beyond the first batch of rows, and the next 
   expect(warnings).toEqual([]);
 });
 
-test.each([[{ where: { sensor: '1' } }], [{ prefix: ['1'] }], ['byDay'], [['1', toDay(0)]]])(
-  'drop rejects %j instead of deleting the whole table',
-  async (argument) => {
-    const readings = await openReadings();
-    await expect(readings.drop(argument as never)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
-    expect(await readings.count()).toBe(9);
-  },
-);
+test.each([
+  [{ where: { sensor: '1' } }],
+  [{ prefix: ['1'] }],
+  ['byDay'],
+  [['1', toDay(0)]],
+  [{ sensor: '1' }],
+])('drop rejects %j instead of deleting the whole table', async (argument) => {
+  const readings = await openReadings();
+  await expect(readings.drop(argument as never)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+  expect(await readings.count()).toBe(9);
+});
