@@ -13,9 +13,9 @@ import { waitFor } from './wait.js';
 const CLOCK_TICKS_A_SECOND = 100;
 const TIMEOUT_MS = 600_000;
 
-/** Makes a node collect its garbage at once, as it would after minutes without work. Other servers ignore this signal. */
+/** Makes a node collect its garbage at once, as `quiet-collection.ts` does after minutes without work. Other servers ignore this signal. */
 export const COLLECT_SIGNAL = 'SIGURG';
-const COLLECT_FLAG = `--import=data:text/javascript,process.on('${COLLECT_SIGNAL}',()=>gc())`;
+const COLLECT_FLAG = `--import=data:text/javascript,process.on('${COLLECT_SIGNAL}',()=>{gc();gc({type:'major',flavor:'last-resort'})})`;
 
 export interface SingleNodeOptions {
   /** Directory for the configuration, and also for the data unless `dataDirectory` is given. */

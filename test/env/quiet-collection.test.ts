@@ -37,13 +37,13 @@ test('a pause between bursts of work causes no collection, even if memory was fr
   expect(collect).not.toHaveBeenCalled();
 });
 
-test('an idle process collects twice, and again only when memory was freed', () => {
+test('an idle process collects three times, and again only when memory was freed', () => {
   collect.mockImplementation(() => {
     processorUs += 500_000;
   });
   vi.advanceTimersByTime(60 * MINUTE_MS);
-  expect(collect).toHaveBeenCalledTimes(2);
+  expect(collect).toHaveBeenCalledTimes(3);
   usedBytes = 0;
   vi.advanceTimersByTime(MINUTE_MS);
-  expect(collect).toHaveBeenCalledTimes(4);
+  expect(collect).toHaveBeenCalledTimes(6);
 });

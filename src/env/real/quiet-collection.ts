@@ -15,7 +15,13 @@ const BUSY_SHARE = 0.04;
 const QUIET_MS = 180_000;
 
 /** After the first collection V8 still expects a high load, and keeps its young generation at full size. */
-const COLLECTIONS = 2;
+const REGULAR_COLLECTIONS = 2;
+
+/**
+ * Node.js 24 keeps the pages that regular collections have freed, and returns them only in this one, which therefore comes last.
+ * Node.js 20 takes it for a minor collection.
+ */
+const LAST_COLLECTION = { type: 'major', flavor: 'last-resort' } as const;
 
 /** A collection is worth its cost when memory use has fallen by this much. */
 const FREED_BYTES = 16 * 1024 * 1024;
@@ -36,9 +42,9 @@ export function collectWhenQuiet(usedBytes: () => number): () => void {
     if (isBusy || bytes < bytesBefore - FREED_BYTES) collections = 0;
     bytesBefore = bytes;
     quietMs = isBusy ? 0 : quietMs + INTERVAL_MS;
-    if (quietMs < QUIET_MS || collections === COLLECTIONS) return;
-    collections++;
-    void collect();
+    if (quietMs < QUIET_MS || collections > REGULAR_COLLECTIONS) return;
+    if (collections++ < REGULAR_COLLECTIONS) collect();
+    else collect(LAST_COLLECTION);
     // The collection itself does not count as work.
     usedBefore = process.cpuUsage();
   }, INTERVAL_MS);
