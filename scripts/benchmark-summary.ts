@@ -104,7 +104,7 @@ const PROPERTIES = [
   }),
   summarizePart(briefSizes, 'Size', ({ rates }) => {
     const [large = '–', small = '–'] = Object.keys(rates);
-    return `with ${large}, ${listRatios(rates[large], rates[small])} times the rate of writes with ${small}`;
+    return `a collection of ${large} takes writes at this multiple of the rate with ${small}: ${listRatios(rates[large], rates[small])}`;
   }),
   summarizePart(briefFootprint, 'Memory', ({ quoin, redis }) => {
     const [key, field] = (['string', 'hash'] as const).map(

@@ -135,7 +135,7 @@ export interface TableCheck {
   readonly rows: number;
   /** Rows that miss the schema. */
   readonly invalid: number;
-  /** Rows that store a field of the key or of an index otherwise than it is read. */
+  /** Rows in which the schema changes the stored value of a key field or an indexed field when it reads them. */
   readonly stale: number;
   /** Rows that lack their entry in an index. */
   readonly missing: number;
