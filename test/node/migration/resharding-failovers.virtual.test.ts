@@ -16,7 +16,7 @@ import { NodeWorld } from '../../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
 import { bytes, plain } from '../../support/nodes/test-machine.js';
 
-const [PRIMARY, REPLICA, WITNESS, TARGET, OTHER_TARGET] = [0, 1, 2, 3, 4];
+const [PRIMARY, REPLICA, WITNESS, TARGET, OTHER_TARGET, TARGET_REPLICA] = [0, 1, 2, 3, 4, 5];
 const BEFORE = { shards: shardsOn([PRIMARY, REPLICA], [WITNESS]), buckets: BUCKETS };
 const AFTER = { shards: shardsOn([PRIMARY, REPLICA], [WITNESS], [TARGET], [OTHER_TARGET]), buckets: BUCKETS };
 const TARGET_GROUP = 3;
@@ -38,14 +38,17 @@ function hasArrived(node: Node, key: string): boolean {
 }
 
 /** Orders a resharding whose new nodes have not started. The keys are of the first batch, of the last one, and of none. */
-async function planResharding({ isUnheard = false } = {}) {
-  const world = new NodeWorld('resharding failover', 5);
+async function planResharding({ isUnheard = false, shards = AFTER.shards } = {}) {
+  const world = new NodeWorld(
+    'resharding failover',
+    shards.length + shards.flatMap(({ replicas }) => replicas).length,
+  );
   const primary = await world.start(PRIMARY, BEFORE);
   const replica = await world.start(REPLICA, BEFORE);
   const witness = await world.start(WITNESS, BEFORE);
   await world.until('they serve', () => [primary, replica, witness].every((node) => node.status.ready()));
   if (isUnheard) world.separate([REPLICA, WITNESS], [PRIMARY, TARGET]);
-  const { moves } = await world.settled(primary.admin.shards.reshard(AFTER.shards));
+  const { moves } = await world.settled(primary.admin.shards.reshard(shards));
   const { first, last } = moves!.find(({ to }) => to === TARGET_GROUP)!;
   const keys = { early: findKey(first), late: findKey(last - 31), staying: findKey(0) };
   expect(await world.run(primary, ['SET', keys.early, 'before'])).toBe('+OK');
@@ -243,6 +246,24 @@ test('a resharding that has begun continues without the replica, also after a re
   await world.until('the last slot has arrived', () => hasArrived(target, late));
 });
 
+/** Shows whether the successor has erased the key's slot, and how many of its set-aside files have the write. */
+function watchSlot(world: NodeWorld, successor: Node, key: string) {
+  let isHeld = true;
+  undos.push(
+    patchHidden(DataReplica.prototype, 'lead', (leader, args, next) => {
+      const { host, machine } = leader as DataReplica;
+      if (host.self === successor.id) isHeld = machine.slotTable.isHeld(computeSlot(bytes(key)));
+      return next(args);
+    }),
+  );
+  const countFilesWithWrite = (node: Node): number =>
+    world.machines[REPLICA]!.disk.image().files.filter(
+      (file) =>
+        node.status.listSetAsideFiles().includes(file.path) && Buffer.from(file.bytes).includes(UNHEARD),
+    ).length;
+  return { countFilesWithWrite, isErased: () => !isHeld };
+}
+
 /** A successor that has never heard of the resharding writes a key that the target has imported. Then the partition ends. */
 async function writeToImportedSlot() {
   migrateWithoutWaiting();
@@ -251,22 +272,10 @@ async function writeToImportedSlot() {
   await world.until('the slot has arrived', () => hasArrived(target, early));
   world.crash(PRIMARY);
   await world.settled(replica.admin.failovers.order(1));
-  let isHeld = true;
-  undos.push(
-    patchHidden(DataReplica.prototype, 'lead', (leader, args, next) => {
-      const { host, machine } = leader as DataReplica;
-      if (host.self === replica.id) isHeld = machine.slotTable.isHeld(computeSlot(bytes(early)));
-      return next(args);
-    }),
-  );
+  const slot = watchSlot(world, replica, early);
   expect(await world.run(replica, ['SET', early, UNHEARD])).toBe('+OK');
   world.fabric.healAll();
-  const countFilesWithWrite = (node: Node): number =>
-    world.machines[REPLICA]!.disk.image().files.filter(
-      (file) =>
-        node.status.listSetAsideFiles().includes(file.path) && Buffer.from(file.bytes).includes(UNHEARD),
-    ).length;
-  return { world, replica, countFilesWithWrite, isErased: () => !isHeld };
+  return { world, replica, ...slot };
 }
 
 test('a successor of a primary of Quoin 0.8 that never heard of the resharding sets its writes aside before it erases them', async () => {
@@ -311,3 +320,35 @@ test('a target gives up the offer of a replaced primary although the successor s
   await world.until('the slot has arrived', () => hasArrived(target, early));
   expect(await world.run(target, ['GET', early])).toBe(UNHEARD);
 });
+
+test.each([
+  ['has imported them', true],
+  ['has stopped', false],
+])(
+  'a successor sets its writes aside if the target has a split brain, and its replaced primary %s',
+  async (_, importsTwice) => {
+    const shards = shardsOn([PRIMARY, REPLICA], [WITNESS], [TARGET, TARGET_REPLICA], [OTHER_TARGET]);
+    const options = { shards, buckets: BUCKETS };
+    const { world, replica, early } = await planResharding({ shards });
+    const migration = holdMigration();
+    stopReplication();
+    const replaced = await world.start(TARGET, options);
+    const target = await world.start(TARGET_REPLICA, options);
+    await world.until('the slot is offered', () => migration.isOffered);
+    world.separate([REPLICA, WITNESS, TARGET], [PRIMARY, TARGET_REPLICA]);
+    await world.settled(target.admin.failovers.order(TARGET_GROUP));
+    await world.settled(replica.admin.failovers.order(1));
+    const { countFilesWithWrite, isErased } = watchSlot(world, replica, early);
+    expect(await world.run(replica, ['SET', early, UNHEARD])).toBe('+OK');
+    if (!importsTwice) world.crash(TARGET, 'keep');
+    migration.isHeld = false;
+    await world.until('the slot has arrived', () => hasArrived(target, early));
+    if (importsTwice) await world.until('it has arrived twice', () => hasArrived(replaced, early));
+    world.crash(PRIMARY);
+    world.fabric.healAll();
+    if (!importsTwice) await world.start(TARGET, options);
+    await world.until('the slot is erased', isErased, 60_000);
+    expect(await world.run(target, ['GET', early])).toBe('before');
+    expect(countFilesWithWrite(replica)).toBe(1);
+  },
+);

@@ -28,6 +28,7 @@ test.each([
   await world.pass(100_000);
   const node = await world.start(0, OPTIONS);
   const early = world.submit(node, ['GET', 'old']);
+  const recent = world.submit(node, ['GET', 'old'], { consistency: { maxStalenessMs: 500 } });
   await world.until('it is ready', () => node.status.ready(), readyWithinMs);
   expect(await world.run(node, ['GET', 'old'])).toBeNull();
   expect(await world.run(node, ['SET', 'new', 'v', 'EX', 60])).toBe('+OK');
@@ -35,7 +36,7 @@ test.each([
   await world.start(1, OPTIONS);
   await world.pass(5000);
   expect(await world.run(node, ['TTL', 'new'])).toBe(55);
-  expect(early.map((reply) => Buffer.isBuffer(reply))).toEqual([false]);
+  expect([...early, ...recent].map((reply) => Buffer.isBuffer(reply))).toEqual([false, false]);
 });
 
 test.each([0, 30_000])(

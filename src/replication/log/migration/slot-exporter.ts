@@ -21,7 +21,7 @@ import type { UnsentSlots } from '../set-aside/unsent-slots.js';
 import type { SlotReplica } from '../transfer/slot-replica.js';
 import { asksTarget, type MigratedSlots } from './migrated-slots.js';
 import { indexRanges } from './migration-ranges.js';
-import { OfferFence } from './offer-fence.js';
+import { type FenceMessage, OfferFence } from './offer-fence.js';
 import type { SlotWitnesses } from './slot-witnesses.js';
 
 /** Time after which a request or a proposal is repeated. */
@@ -108,8 +108,14 @@ export class SlotExporter {
     );
   }
 
+  receiveFenceResponse(from: NodeId, response: FenceMessage): void {
+    this.#unsent.noteTargetPrimary(from);
+    this.#fence?.receiveResponse(response);
+  }
+
   /** Handles a target leader's request to freeze slots, which it sends once its members have nearly all of their data. */
   receiveFreezeRequest(from: NodeId, body: Buffer): void {
+    this.#unsent.noteTargetPrimary(from);
     const reader = new ByteReader(body);
     const group = reader.varint();
     const wanted = readMigratingSlots(reader);
@@ -145,7 +151,8 @@ export class SlotExporter {
   }
 
   /** Handles a target leader's confirmation that all its members have these slots. */
-  receiveConfirmation(body: Buffer): void {
+  receiveConfirmation(from: NodeId, body: Buffer): void {
+    this.#unsent.noteTargetPrimary(from);
     this.#proposeForget(readMigratingSlots(new ByteReader(body)));
   }
 

@@ -222,12 +222,12 @@ export class SlotMigrator {
   receive(from: NodeId, kind: MessageKind, body: Buffer, nowMs: number): void {
     const fence = kind === MESSAGE.keptSlotsRequest ? decodeFenceMessage(body) : undefined;
     if (fence?.target === this.#group) this.#receiveFence(from, fence);
-    else if (fence !== undefined) this.exporter.fence?.receiveResponse(fence);
+    else if (fence !== undefined) this.exporter.receiveFenceResponse(from, fence);
     else if (kind === MESSAGE.slotsRequest) this.exporter.receiveFreezeRequest(from, body);
     else if (kind === MESSAGE.slotsReply) this.#receiveOffer(body, nowMs);
     else if (kind === MESSAGE.slotsHeld) this.#receiveReport(from, body, nowMs);
     else if (kind === MESSAGE.keptSlotsRequest) this.#receiveConfirmationRequest(from, body, nowMs);
-    else this.exporter.receiveConfirmation(body);
+    else this.exporter.receiveConfirmation(from, body);
   }
 
   /** Called when an entry about slots has been applied. */

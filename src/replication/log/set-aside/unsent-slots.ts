@@ -5,10 +5,14 @@
  *
  * The log does not record why a slot was frozen. So after a failover, a slot counts as sent only if this primary has frozen it at the
  * target's request, or if it directly follows the shard's first primary and has known of the migration from the start.
+ * Both rest on the word of the target's primary. If that is replaced during a migration which this primary has inherited, its successor
+ * may have imported the offers of an earlier primary here.
  *
  * Invariant: any other slot is forgotten only after its file is durable, or the operator has accepted the file's failure.
  */
 import { invariant } from '../../../base/errors.js';
+import type { SlotMigration } from '../../../cluster/map.js';
+import type { NodeId } from '../../../protocol/log-core.js';
 import { isLaterAppointment } from '../../../protocol/primary/appointment.js';
 import type { TransferMachine } from '../../../store/machine/roles.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
@@ -28,6 +32,10 @@ export class UnsentSlots {
   readonly #replica: ReplicaView<TransferMachine>;
   readonly #state: Pick<ReplacedState, 'setAside'>;
   #unsent = new Set<number>();
+  /** The migrations for which a replaced primary of this shard may have made offers. */
+  #inherited: readonly SlotMigration[] = [];
+  /** The node that has last spoken for each target. */
+  readonly #targetPrimaries = new Map<number, NodeId>();
   #attempt: Attempt | undefined;
   #kept: KeptCopy | undefined;
   #nextAttemptMs = 0;
@@ -43,10 +51,23 @@ export class UnsentSlots {
     const { moves = [], slotOwners = [] } = host.slots.map() ?? {};
     this.cancel();
     this.#unsent = new Set(isLaterAppointment(term, 0) ? slotOwners.keys() : []);
+    this.#inherited = isLaterAppointment(term, 0) ? moves.filter(({ from }) => from === group) : [];
+    this.#targetPrimaries.clear();
     if (isLaterAppointment(previousTerm, 0)) return;
     for (const slot of this.#unsent) if (slotOwners[slot] !== group) this.#unsent.delete(slot);
     for (const { first, last } of moves)
       for (let slot = first; slot <= last; slot++) this.#unsent.delete(slot);
+  }
+
+  /** Called before a message from the primary of a target is handled. */
+  noteTargetPrimary(node: NodeId): void {
+    const target = this.#replica.host.slots.map()?.groups.find(({ members }) => members.includes(node))?.id;
+    if (target === undefined) return;
+    const previous = this.#targetPrimaries.get(target) ?? node;
+    this.#targetPrimaries.set(target, node);
+    if (previous === node) return;
+    for (const { first, last } of this.#inherited.filter(({ to }) => to === target))
+      for (let slot = first; slot <= last; slot++) this.#unsent.add(slot);
   }
 
   /** Lets these slots be forgotten. */
