@@ -331,13 +331,21 @@ export function withEmptiedShard(map: ClusterMap, shard: GroupDescription): Clus
     // The higher count makes this entry win when maps are merged.
     return shard.members.includes(node.id) ? { ...founder, renewals: renewals + 1 } : node;
   });
-  const next = { ...map, nodes, epoch: map.epoch + 1 };
-  if (map.foundingSlots === undefined) return next;
+  return withFoundingSlots({ ...map, nodes, epoch: map.epoch + 1 }, [shard.id], ownedRanges(map.slotOwners));
+}
+
+/** Lets the logs of these groups begin with their slots in `ranges`. Until a resharding, logs begin with their current slots. */
+function withFoundingSlots(
+  map: ClusterMap,
+  groups: readonly number[],
+  ranges: ClusterMap['foundingSlots'],
+): ClusterMap {
+  if (map.foundingSlots === undefined || ranges === undefined) return map;
   const foundingSlots = [
-    ...map.foundingSlots.filter(({ group }) => group !== shard.id),
-    ...ownedRanges(map.slotOwners).filter(({ group }) => group === shard.id),
+    ...map.foundingSlots.filter(({ group }) => !groups.includes(group)),
+    ...ranges.filter(({ group }) => groups.includes(group)),
   ];
-  return { ...next, foundingSlots };
+  return { ...map, foundingSlots };
 }
 
 /** Notes that slots have arrived at their new owners, in the logs of these replications. */
@@ -422,6 +430,14 @@ function order(left: ClusterMap, right: ClusterMap): number {
   );
 }
 
+/** Returns the shards all of whose members have more renewals in `nodes`, as they do when a shard has begun again. */
+function listRenewedShards(map: ClusterMap, nodes: readonly NodeDescription[]): number[] {
+  const renewed = nodes.filter(({ renewals = 0 }, index) => renewals > (map.nodes[index]?.renewals ?? 0));
+  return map.groups
+    .filter(({ members }) => members.every((member) => renewed.some(({ id }) => id === member)))
+    .map(({ id }) => id);
+}
+
 /** Merges two maps of one store. */
 export function mergedMap(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
   const ordered = order(mine, theirs);
@@ -448,7 +464,8 @@ export function mergedMap(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
         })
       : base.slotOwners;
   const level = atLevel(Math.max(getLevel(mine), getLevel(theirs)));
-  const both = withOwners({ ...base, nodes, groups, ...level }, slotOwners);
+  const founded = withFoundingSlots(base, listRenewedShards(base, nodes), other.foundingSlots);
+  const both = withOwners({ ...founded, nodes, groups, ...level }, slotOwners);
   const content = serializeContent(both);
   const epochs = [mine, theirs].filter((map) => serializeContent(map) === content).map(({ epoch }) => epoch);
   const highest = Math.max(mine.epoch, theirs.epoch);
