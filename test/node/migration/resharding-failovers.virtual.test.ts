@@ -12,6 +12,7 @@ import { DataReplica } from '../../../src/replication/log/replica/data-replica.j
 import { SlotView } from '../../../src/replication/log/replica/slot-view.js';
 import { readSlotImport } from '../../../src/store/slots/slot-entries.js';
 import { PlanHolders } from '../../../src/topology/static/plan-holders.js';
+import { variants } from '../../support/effort.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
 import { bytes, plain } from '../../support/nodes/test-machine.js';
@@ -321,10 +322,15 @@ test('a target gives up the offer of a replaced primary although the successor s
   expect(await world.run(target, ['GET', early])).toBe(UNHEARD);
 });
 
-test.each([
-  ['has imported them', true],
-  ['has stopped', false],
-])(
+test.each(
+  variants(
+    [
+      ['has imported them', true],
+      ['has stopped', false],
+    ] as const,
+    1,
+  ),
+)(
   'a successor sets its writes aside if the target has a split brain, and its replaced primary %s',
   async (_, importsTwice) => {
     const shards = shardsOn([PRIMARY, REPLICA], [WITNESS], [TARGET, TARGET_REPLICA], [OTHER_TARGET]);
