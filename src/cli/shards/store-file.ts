@@ -1,6 +1,6 @@
 /**
- * The file that describes the shards of a store: either a file with a document for each shard, or the configuration of one of the
- * store's nodes. Only a configuration can name certificates and users. `quoin init` writes one for each node of a store, in a
+ * The file that describes the shards of a store: either a file with a document for each shard, or the configuration of one or all
+ * of the store's nodes. Only a configuration can name certificates and users. `quoin init` writes one for each node of a store, in a
  * folder with the node's name.
  */
 import { existsSync } from 'node:fs';
@@ -43,47 +43,54 @@ function readText(path: string): string {
   }
 }
 
+interface FileContent {
+  readonly shards: readonly ShardDescription[] | undefined;
+  readonly node?: string;
+}
+
+function parseContent(text: string, path: string): FileContent {
+  if (isShardFile(text)) return { shards: readShardFile(text, path) };
+  const written = parseAsWritten(text);
+  const firstShard = written.getIn(['cluster', 'shards', 0, 'name']);
+  // A configuration without an id is for all nodes, but can only be parsed for one of them.
+  if (!written.hasIn(['node', 'id']) && typeof firstShard === 'string')
+    return { shards: parseConfiguration(text, path, [], { shard: firstShard }).cluster.shards };
+  const { cluster, node } = parseConfiguration(text, path);
+  return { shards: cluster.shards, node: node.id };
+}
+
 export class ShardedStoreFile {
   readonly path: string;
   readonly shards: readonly ShardDescription[];
+  /** The node whose configuration this is, or undefined if the file is the same for all nodes. */
+  readonly node: string | undefined;
   readonly #text: string;
 
   /** Throws CONFIG_INVALID when the file cannot be read or describes no shards. */
   constructor(path: string) {
     this.path = path;
     this.#text = readText(path);
-    const shards = isShardFile(this.#text)
-      ? readShardFile(this.#text, path)
-      : parseConfiguration(this.#text, path).cluster.shards;
+    const { shards, node } = parseContent(this.#text, path);
     if (shards === undefined)
       throw new QuoinError('CONFIG_INVALID', `${path} describes no shards`, {
         remedy: 'Name the file with the shards of the store, or the configuration of one of its nodes.',
       });
     this.shards = shards;
-  }
-
-  /** True for the configuration of one node. False for a file that contains only the shards, and is the same for all nodes. */
-  get isNodeConfiguration(): boolean {
-    return !isShardFile(this.#text);
+    this.node = node;
   }
 
   /** Returns the text with additional shards. The existing ones keep their formatting. */
   textWith(added: readonly ShardDescription[]): string {
-    if (!this.isNodeConfiguration)
+    if (isShardFile(this.#text))
       return `${this.#text.replace(/(\s|---)*$/, '')}\n---\n${formatShardFile(added, this.shards.length)}`;
     const document = parseAsWritten(this.#text);
     for (const shard of added) document.addIn(['cluster', 'shards'], document.createNode(shard));
     return document.toString();
   }
 
-  /** The node whose configuration this is, or undefined if the file is the same for all nodes. */
-  get node(): string | undefined {
-    return this.isNodeConfiguration ? parseConfiguration(this.#text, this.path).node.id : undefined;
-  }
-
   /** Returns the text with only the first `count` shards, which keep their formatting. */
   textOfFirst(count: number): string {
-    if (!this.isNodeConfiguration) return truncateShardFile(this.#text, this.path, count);
+    if (isShardFile(this.#text)) return truncateShardFile(this.#text, this.path, count);
     const document = parseAsWritten(this.#text);
     for (let index = this.shards.length - 1; index >= count; index--)
       document.deleteIn(['cluster', 'shards', index]);

@@ -170,6 +170,14 @@ cluster: { topology: static, shards: ${JSON.stringify(SHARDS)} }
   expect(refused.err).toContain('describes no shards');
 });
 
+test('a configuration that all nodes share gets the new shards, whose nodes start with --shard', async () => {
+  writeFileSync(file, `cluster: { topology: static, shards: ${JSON.stringify(SHARDS)} }\n`);
+  const { code, out } = await double();
+  expect([code, out]).toEqual([0, expect.stringContaining('--shard shard2\n')]);
+  const { cluster } = parseConfiguration(textOfFile(), file, [], { shard: 'shard2' });
+  expect(cluster.shards).toEqual([...SHARDS, ...ADDED]);
+});
+
 describe('with half of the shards', () => {
   const keep = (count: number): Promise<Outcome> =>
     quoin(['cluster', 'reshard', '--http', server.address, '--config', file, '--shards', String(count)]);

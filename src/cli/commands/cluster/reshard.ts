@@ -184,7 +184,7 @@ function listStartCommands(
   const made = file.makeNodes(shards, ids);
   if (made.size > 0)
     return [...made.values()].map((one) => `quoin start --config ${quoteForShell(shortPath(one))}`);
-  if (file.isNodeConfiguration)
+  if (file.node !== undefined)
     return ids.map(
       (id) =>
         `quoin start --config ${id}.yaml    # as ${path}, with its own node.id, node.dataDir and certificate`,
@@ -284,7 +284,7 @@ async function double(
   else
     printLine(
       io.stdout,
-      'Keys are moving to the new shards in the background:`quoin cluster status` shows the progress.',
+      'Keys are moving to the new shards in the background: `quoin cluster status` shows the progress.',
     );
   return isDone;
 }
