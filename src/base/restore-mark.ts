@@ -46,5 +46,5 @@ export function formatAbandonCommand(buckets: readonly string[]): string {
 
 /** Returns the message of the error RESTORING. */
 export function describeRestoring(bucket: string): string {
-  return `a restore into bucket '${bucket}' has not finished; if it was interrupted, run the same 'quoin restore' again, or empty the bucket with '${formatAbandonCommand([bucket])}'`;
+  return `a restore into bucket '${bucket}' has not finished; if it was interrupted, run the same 'quoin restore' again, or give it up with '${formatAbandonCommand([bucket])}'`;
 }

@@ -16,6 +16,7 @@ import {
 } from '../../base/restore-mark.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import type { Commands } from '../clients/resp-commands.js';
+import { formatKeyCount } from './progress.js';
 import { retryWhileSlow } from './slow-cluster.js';
 
 /** A leader that was just elected may lose the fence in a flush. One of an earlier release always does. */
@@ -130,15 +131,33 @@ export class RestoreFence {
   }
 }
 
+/** Nothing tells the keys of the backup from later writes: plain keys pass the fence, and nodes of 0.8 ignore it. */
+async function checkNothingToLose(bucket: BucketCommands, name: string): Promise<void> {
+  const keys = Number(await bucket.read('DBSIZE')) - [RESTORE_MARK_KEY, RESTORE_FENCE_KEY].length;
+  if (keys <= 0) return;
+  throw new QuoinError(
+    'CONDITION_FAILED',
+    `bucket '${name}' was not emptied: its ${formatKeyCount(keys)} may include writes since the restore began, such as plain keys, or rows that Quoin 0.8 has accepted`,
+    {
+      remedy: `If it has been in use since, first run 'quoin backup NEW-FILE --bucket ${name}'. Then add --accept-loss to delete all its keys.`,
+    },
+  );
+}
+
 /**
- * Gives up an interrupted restore. The bucket is emptied only if its fence proves that it holds a part of the backup, which no
- * table or queue has used. Otherwise its keys may be the former ones, a complete restore, or those of a running application.
+ * Gives up an interrupted restore. The bucket is emptied only if its fence shows that it holds a part of the backup. Otherwise its
+ * keys may be the former ones, a complete restore, or those of a running application.
  */
-export async function abandonRestore(bucket: BucketCommands): Promise<'emptied' | 'kept' | 'none'> {
+export async function abandonRestore(
+  bucket: BucketCommands,
+  name: string,
+  acceptsLoss: boolean,
+): Promise<'emptied' | 'kept' | 'none'> {
   const fence = await readRestoreKey(bucket, RESTORE_FENCE_KEY);
   const mark = await readRestoreKey(bucket, RESTORE_MARK_KEY);
   if (fence === undefined && mark === undefined) return 'none';
   if (mark !== undefined && fence?.startsWith(WRITING) === true) {
+    if (!acceptsLoss) await checkNothingToLose(bucket, name);
     await bucket.write('FLUSHDB');
     return 'emptied';
   }

@@ -122,7 +122,7 @@ function measureRecord({ key, value }: BackupRecord): number {
 
 /** Returns what to do after an error that has left these buckets incomplete. */
 function adviseAfterInterruption(error: QuoinError, buckets: readonly string[]): string {
-  const abandon = `or give it up with '${formatAbandonCommand(buckets)}', which may empty ${buckets.length === 1 ? 'that bucket' : 'those buckets'}.`;
+  const abandon = `or give it up with '${formatAbandonCommand(buckets)}'.`;
   if (error.code === 'BACKUP_DAMAGED' || error.code === 'BACKUP_FAILED')
     return `This input cannot finish the restore. Run 'quoin restore FILE --replace' with a whole backup, ${abandon}`;
   const first = isSlowClusterError(error)

@@ -20,6 +20,7 @@ interface RestoreOptions extends NodeOptions {
   readonly nearest?: boolean;
   readonly replace?: boolean;
   readonly abandon?: boolean;
+  readonly acceptLoss?: boolean;
   readonly json?: boolean;
 }
 
@@ -49,7 +50,7 @@ const ABANDON_OUTCOMES = {
 };
 
 async function abandon(file: string | undefined, options: RestoreOptions, io: CliIo): Promise<void> {
-  const { bucket: names = [], at, nearest, replace, json } = options;
+  const { bucket: names = [], at, nearest, replace, acceptLoss = false, json } = options;
   if (names.length === 0 || (file ?? at ?? nearest ?? replace) !== undefined)
     throw new QuoinError(
       'USAGE',
@@ -60,7 +61,7 @@ async function abandon(file: string | undefined, options: RestoreOptions, io: Cl
     try {
       const buckets = [];
       for (const name of names) {
-        const outcome = await abandonRestore(commands.in(name));
+        const outcome = await abandonRestore(commands.in(name), name, acceptLoss);
         buckets.push({ name, outcome });
         if (json !== true) printLine(io.stdout, `${name}: ${ABANDON_OUTCOMES[outcome]}`);
       }
@@ -87,7 +88,8 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
     )
     .option('--nearest', 'with --at: use the nearest restore point if the archive does not cover that time')
     .option('--replace', 'flush the target buckets first')
-    .option('--abandon', 'give up an interrupted restore into --bucket, which may empty that bucket')
+    .option('--abandon', 'give up an interrupted restore into --bucket')
+    .option('--accept-loss', 'with --abandon: empty the bucket, including what was written since the restore began')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
@@ -95,6 +97,7 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
     )
     .action(async (file: string | undefined, options: RestoreOptions) => {
       if (options.abandon === true) return await abandon(file, options, io);
+      if (options.acceptLoss === true) throw new QuoinError('USAGE', '--accept-loss needs --abandon');
       if (file === undefined) throw new QuoinError('USAGE', "missing required argument 'file'");
       const { json = false, replace: replaces = false, nearest: takesNearest = false } = options;
       if (takesNearest && options.at === undefined)

@@ -26,7 +26,7 @@ function declare(bucket: Bucket) {
 
 const run = (words: readonly string[], stdin?: Buffer) => quoin([...words, '--url', cluster.url], {}, stdin);
 const interrupt = () => run(['restore', '-', '--replace'], readFileSync(file).subarray(0, -10));
-const abandon = () => run(['restore', '--abandon', '--bucket', 'default']);
+const abandon = (...words: string[]) => run(['restore', '--abandon', '--bucket', 'default', ...words]);
 
 beforeAll(async () => {
   cluster = await createTestCluster({ buckets: [{ name: 'later' }, { name: 'streams' }] });
@@ -93,11 +93,20 @@ test('no backup carries the keys of an interrupted restore, and abandoning it em
   expect((await run(['backup', `${file}.half`])).code).toBe(0);
   expect(readFileSync(`${file}.half`).includes('quoin:restor')).toBe(false);
   expectFailure(await run(['restore', '--abandon']), 2, 'USAGE');
-  expect((await abandon()).out).toContain('the bucket is empty');
+  expect((await abandon('--accept-loss')).out).toContain('the bucket is empty');
   const { users } = declare(cluster.bucket());
   await users.insert({ id: 4, mail: 'm1' });
   expect((await abandon()).out).toContain('nothing was changed');
   expect(await users.count()).toBe(1);
+});
+
+test('abandoning deletes no write since the interruption unless the loss is accepted', async () => {
+  await interrupt();
+  await cluster.bucket().set('later', 'value');
+  const refused = await abandon();
+  expectFailure(refused, 1, 'CONDITION_FAILED');
+  expect(refused.err).toMatch(/quoin backup NEW-FILE --bucket default.*--accept-loss/);
+  expect(await cluster.bucket().has('later')).toBe(true);
 });
 
 test('a backup does not replace the file that an interrupted restore needs', async () => {
@@ -160,7 +169,7 @@ test('the latest point of an archive is rejected while it has half a restore', a
 test('a restore that is abandoned while it runs writes no further batch', async () => {
   async function* pause(): AsyncGenerator<Buffer> {
     yield readFileSync(file).subarray(0, -10);
-    await abandon();
+    await abandon('--accept-loss');
     yield readFileSync(file).subarray(-10);
   }
   const io = Object.assign(new MemoryIo(), { stdin: pause() });
