@@ -5,6 +5,7 @@ import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
+import { readFence } from '../replication/log/replica/writes/restore-fence.js';
 import type { RingPosition } from '../topology/topology.js';
 import { LateWrites } from './failover/late-writes.js';
 import { IsolationMonitor } from './isolation.js';
@@ -109,6 +110,17 @@ export class StatusService implements StatusApi {
 
   listSetAsideFiles(): string[] {
     return this.#parts.setAside.list();
+  }
+
+  listFencedBuckets(): string[] {
+    const { known, logs } = this.#parts;
+    if (this.#lifecycle.phase !== 'serving') return [];
+    // A follower may still have the fence of a restore that has just ended.
+    return [...known.bucketsById.values()]
+      .filter(({ id, replication }) =>
+        logs.ledFor(replication).some(({ machine }) => readFence(machine, id) !== undefined),
+      )
+      .map(({ name }) => name);
   }
 
   measureQueues(): QueueReport {

@@ -1,4 +1,5 @@
 /** Summarizes the cluster's status in one line: healthy, or what is down or not ready, and which buckets still work. */
+import { describeRestoring } from '../../base/restore-mark.js';
 import { type BucketAvailability, describeAvailability, listBucketAvailability } from './availability.js';
 import { describeState, joinNames } from './phrases.js';
 import { listPendingChanges } from './progress.js';
@@ -52,6 +53,15 @@ function describeAwaitedNodes(nodes: readonly NodeStatus[]): string[] {
   ];
 }
 
+/** The leader of such a bucket warns of it. A running restore looks like an interrupted one. */
+function listUnfinishedRestores({ nodes, buckets }: ClusterStatus): Trouble[] {
+  const warnings = new Set(nodes.flatMap((node) => node.warnings ?? []));
+  return buckets
+    .map(({ name }) => String(name))
+    .filter((name) => warnings.has(describeRestoring(name)))
+    .map((name) => ({ text: `tables and queues of ${name} reject writes until its restore ends` }));
+}
+
 export function computeVerdict(status: ClusterStatus): Verdict {
   const { nodes, groups } = status;
   const selectIds = (chosen: (node: NodeStatus) => boolean): string[] =>
@@ -72,6 +82,7 @@ export function computeVerdict(status: ClusterStatus): Verdict {
           `${count} of ${needed.length} groups ${count === 1 ? 'has' : 'have'} no leader for ${replication} buckets`,
         ];
   });
+  const restores = listUnfinishedRestores(status);
   const troubles: readonly Trouble[] = [
     ...nodes.flatMap(({ id, waitReason }) =>
       waitReason === undefined
@@ -143,6 +154,7 @@ export function computeVerdict(status: ClusterStatus): Verdict {
       NEEDS_MAJORITY,
     ),
     ...withoutAdvice([...describeLostRecords(nodes), ...describeAwaitedNodes(nodes)]),
+    ...restores,
   ];
   const buckets = listBucketAvailability(status);
   const changes = listPendingChanges(status);
@@ -150,12 +162,13 @@ export function computeVerdict(status: ClusterStatus): Verdict {
   if (status.epoch === null)
     return { healthy: false, text: 'not healthy: the cluster has not formed yet', ...found };
   const inProgress = changes.length === 0 ? '' : `; in progress: ${changes.join('; ')}`;
-  if (troubles.length > 0 || buckets.some(({ ability }) => ability !== 'available'))
-    return {
-      healthy: false,
-      text: `not healthy: ${[...troubles.map(({ text }) => text), describeAvailability(buckets)].join('; ')}${inProgress}`,
-      ...found,
-    };
+  const isAvailable = buckets.every(({ ability }) => ability === 'available');
+  if (troubles.length > 0 || !isAvailable) {
+    const texts = troubles.map(({ text }) => text);
+    // Beside a restore, it would be wrong to say that all buckets can be written.
+    if (restores.length === 0 || !isAvailable) texts.push(describeAvailability(buckets));
+    return { healthy: false, text: `not healthy: ${texts.join('; ')}${inProgress}`, ...found };
+  }
   const serving = nodes.length === 1 ? 'the node serves' : `all ${nodes.length} nodes serve`;
   return { healthy: true, text: `healthy: ${serving}${inProgress}`, ...found };
 }

@@ -53,7 +53,12 @@ test('tables and queues reject writes through every node until an interrupted re
     await expect(mails.add('new')).rejects.toThrow('quoin restore --abandon --bucket default');
     await bucket.transaction((tx) => tx.set('queue:plain', 'value'));
   }
+  expect(await run(['cluster', 'status', '--check'])).toMatchObject({
+    code: 1,
+    out: expect.stringMatching(/--abandon --bucket default.*not healthy: tables and queues of default/s),
+  });
   expect(await run(['restore', file])).toMatchObject({ code: 0, err: '' });
+  expect((await run(['cluster', 'status'])).out).not.toContain('restore');
   const { users } = declare(cluster.bucket());
   await users.insert({ id: 4, mail: 'm4' });
   expect(await users.check()).toMatchObject({ rows: 4, duplicates: 0, missing: 0 });

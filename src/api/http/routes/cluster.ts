@@ -11,6 +11,7 @@ import { crc32 } from 'node:zlib';
 import type { JsonObject } from '../../../base/encoding/json-values.js';
 import { QuoinError } from '../../../base/errors.js';
 import type { Release } from '../../../base/levels.js';
+import { describeRestoring } from '../../../base/restore-mark.js';
 import type { ClusterMap, GroupDescription, NodeDescription } from '../../../cluster/map.js';
 import { listFormerReplicas, slotsHandedOverBy } from '../../../cluster/replica-changes.js';
 import type { MemberStatus } from '../../../node/types.js';
@@ -206,7 +207,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     obstacles: node.status.lifecycle.readinessReasons(),
     disk: node.status.disk(),
     load: { busyShare: gateway.loopUtilization.share, hottestSlot: node.status.loads.hottest() ?? null },
-    warnings: [...gateway.warnings(), ...node.status.level.earlierReleases.warnings],
+    warnings: [...gateway.warnings(), ...node.status.level.earlierReleases.warnings, ...node.status.listFencedBuckets().map(describeRestoring)],
     certificateExpiresAt:
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),
     hasAuthority: gateway.security?.hasAuthority ?? null,

@@ -27,7 +27,7 @@ const FLUSHING: RestorePhase = 'flushing';
 export type FencedMachine = Pick<ReadMachine, 'read' | 'buckets'>;
 type LoggedCommand = Pick<PendingRequest, 'bucketId' | 'definition' | 'args'>;
 
-function readFence(machine: FencedMachine, bucketId: number): Buffer | undefined {
+export function readFence(machine: FencedMachine, bucketId: number): Buffer | undefined {
   if (machine.buckets.get(bucketId)?.slot === undefined) return undefined;
   const reply = machine.read(PEEK, bucketId, [FENCE], 0);
   return Buffer.isBuffer(reply) ? reply : undefined;
