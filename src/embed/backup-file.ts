@@ -1,52 +1,96 @@
-/** `store.backup` writes the file that `quoin backup` would, and verifies its bytes on the way. */
+/** `store.backup` writes the file that `quoin backup` would, and verifies its bytes on the way. Both protect the file that they replace. */
 import { createReadStream, statSync } from 'node:fs';
 import { QuoinError } from '../base/errors.js';
+import { isElementsBucket } from '../base/key-mapping.js';
 import { unlessAborted } from '../client/signals.js';
-import { readBackup, type UnverifiedBucket } from '../services/backup/format.js';
+import { type BackupChunk, type BackupRecord, readBackup } from '../services/backup/format.js';
 import { replaceFileWhenComplete, toFileError } from './replace-file.js';
 
-async function readBackupId(file: string): Promise<string | undefined> {
+/** Yields as much as can be read. Nothing more could be restored from the file, which may be missing or no backup. */
+async function* readIntactChunks(file: string): AsyncGenerator<BackupChunk, void, undefined> {
   try {
-    for await (const chunk of readBackup(createReadStream(file)))
-      if (chunk.kind === 'head') return chunk.metadata.id;
+    yield* readBackup(createReadStream(file));
   } catch {
-    // No restore can be finished from a file that is missing or unreadable.
+    return;
   }
-  return undefined;
 }
 
-/** Rejects if the file that a new backup is about to replace has the rest of an unfinished restore. */
-export async function checkReplaceable(file: string, unverified: readonly UnverifiedBucket[]): Promise<void> {
-  for (const { name, backupId } of unverified)
-    if (backupId !== undefined && backupId === (await readBackupId(file)))
-      throw new QuoinError(
-        'CONDITION_FAILED',
-        `${file} was not replaced, because its restore into bucket '${name}' has not finished`,
-        { remedy: 'Finish or abandon that restore, or back up into another file.' },
-      );
-}
-
-async function hasKeys(file: string): Promise<boolean> {
-  try {
-    for await (const chunk of readBackup(createReadStream(file)))
-      if (chunk.kind === 'records' && chunk.records.length > 0) return true;
-  } catch {
-    // No key can be restored from a file that is missing, or is no backup.
-  }
-  return false;
-}
+const measureFile = (file: string): number => statSync(file, { throwIfNoEntry: false })?.size ?? -1;
 
 /**
- * Copies the file that a backup without keys is about to replace, if it has keys. The store may have started without its volume, or
- * the operator may have meant to restore the file. Resolves to a warning.
+ * Protects the file that a new backup is about to replace. The backup may be of the wrong store, or of one that has started without
+ * its volume, and the operator may have meant to restore the file.
+ *
+ * A backup does not name its store. But no two stores give a key the same version, so a record that both files have proves that
+ * the new one continues the old one. If the store has kept any record of a bucket since then, it is the bucket's oldest one.
+ *
+ * Invariant: a file with keys is replaced without a copy only after that proof. There are at most two copies, because a store that
+ * rewrites all its keys between two backups never gives it.
  */
-export async function keepBeforeEmptyBackup(file: string, signal: AbortSignal): Promise<string | undefined> {
-  if (!(await hasKeys(file))) return undefined;
-  const kept = `${file}.before-empty`;
-  await replaceFileWhenComplete(kept, signal, async (sink) => {
-    for await (const bytes of createReadStream(file)) await sink.write(bytes as Buffer);
-  });
-  return `the backup has no keys, so the one that it replaces is kept as ${kept}`;
+export class ReplacedBackup {
+  readonly #file: string;
+  /** The oldest record of each bucket of the new backup, by bucket id. */
+  readonly #oldest = new Map<number, Pick<BackupRecord, 'key' | 'version'>>();
+  /** The buckets with an unfinished restore, by the id of its backup. */
+  readonly #restoring = new Map<string, string>();
+  #atMs = 0;
+
+  constructor(file: string) {
+    this.#file = file;
+  }
+
+  /** Takes each chunk of the new backup. */
+  observe(chunk: BackupChunk): void {
+    if (chunk.kind === 'head') this.#atMs = chunk.metadata.atMs;
+    if (chunk.kind === 'end')
+      for (const { name, backupId } of chunk.end.unverified ?? [])
+        if (backupId !== undefined) this.#restoring.set(backupId, name);
+    if (chunk.kind !== 'records') return;
+    for (const { bucketId, key, version } of chunk.records)
+      if (version < (this.#oldest.get(bucketId)?.version ?? Number.POSITIVE_INFINITY))
+        this.#oldest.set(bucketId, { key, version });
+  }
+
+  /**
+   * Copies the file unless the complete new backup continues it, and then resolves to a warning. Rejects if the file has the rest of
+   * an unfinished restore.
+   */
+  async prepareReplacement(signal: AbortSignal): Promise<string | undefined> {
+    if (await this.#isDispensable(signal)) return undefined;
+    const [first, second] = [`${this.#file}.kept-1`, `${this.#file}.kept-2`];
+    // The smaller copy gives way, so that a store which starts empty each day does not push the real one out.
+    const kept = measureFile(first) <= measureFile(second) ? first : second;
+    await replaceFileWhenComplete(kept, signal, async (sink) => {
+      for await (const bytes of createReadStream(this.#file)) await sink.write(bytes as Buffer);
+    });
+    return `the backup shares no record with the one that it replaces, which may be another store's and is kept as ${kept}`;
+  }
+
+  async #isDispensable(signal: AbortSignal): Promise<boolean> {
+    let hasKeys = false;
+    for await (const chunk of readIntactChunks(this.#file)) {
+      signal.throwIfAborted();
+      if (chunk.kind === 'head') this.#checkNotRestoring(chunk.metadata.id);
+      if (chunk.kind !== 'records') continue;
+      for (const { bucketId, key, version, expiresAtMs } of chunk.records) {
+        if (isElementsBucket(bucketId)) continue;
+        const oldest = this.#oldest.get(bucketId);
+        if (oldest?.version === version && oldest.key.equals(key)) return true;
+        hasKeys ||= expiresAtMs === 0 || expiresAtMs > this.#atMs;
+      }
+    }
+    return !hasKeys;
+  }
+
+  #checkNotRestoring(backupId: string): void {
+    const bucket = this.#restoring.get(backupId);
+    if (bucket !== undefined)
+      throw new QuoinError(
+        'CONDITION_FAILED',
+        `${this.#file} was not replaced, because its restore into bucket '${bucket}' has not finished`,
+        { remedy: 'Finish or abandon that restore, or back up into another file.' },
+      );
+  }
 }
 
 async function copyBackup(
@@ -61,11 +105,12 @@ async function copyBackup(
     }
   }
   const warnings: string[] = [];
+  const replaced = new ReplacedBackup(file);
   for await (const chunk of readBackup(copy())) {
+    replaced.observe(chunk);
     if (chunk.kind !== 'end') continue;
     const { unverified = [] } = chunk.end;
-    await checkReplaceable(file, unverified);
-    const warning = chunk.end.records === 0 ? await keepBeforeEmptyBackup(file, sink.signal) : undefined;
+    const warning = await replaced.prepareReplacement(sink.signal);
     if (warning !== undefined) warnings.push(warning);
     for (const { name, reason } of unverified)
       if (reason === 'damaged') warnings.push(`bucket '${name}' has damaged records, which the backup lacks`);

@@ -1,7 +1,7 @@
 /** Requests a backup from a node, and verifies it while it is written. */
 
 import { type BackupQuery, requestBackup } from '../../embed/sharing/backup-request.js';
-import { readBackup } from '../../services/backup/format.js';
+import { type BackupChunk, readBackup } from '../../services/backup/format.js';
 import type { CliIo } from '../io.js';
 import type { OutputSink } from './output-file.js';
 import { TransferProgress } from './progress.js';
@@ -12,6 +12,7 @@ export async function writeBackup(
   sink: OutputSink,
   io: CliIo,
   isQuiet: boolean,
+  onChunk: (chunk: BackupChunk) => void,
 ): Promise<BackupSummary> {
   const progress = new TransferProgress(io, isQuiet, 'backing up');
   async function* written(): AsyncGenerator<Buffer, void, undefined> {
@@ -25,6 +26,7 @@ export async function writeBackup(
   try {
     for await (const chunk of readBackup(written())) {
       counter.add(chunk);
+      onChunk(chunk);
       progress.keys = counter.totalKeys;
       if (chunk.kind === 'records') progress.show(chunk.doneShare);
     }

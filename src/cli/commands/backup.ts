@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
-import { checkReplaceable, keepBeforeEmptyBackup } from '../../embed/backup-file.js';
+import { ReplacedBackup } from '../../embed/backup-file.js';
 import { OutputFile } from '../backup/output-file.js';
 import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import {
@@ -64,13 +64,11 @@ async function runBackup(file: OutputFile, options: BackupOptions, io: CliIo): P
   for (let attempt = 1; ; attempt++)
     try {
       return await file.create(stopped, async (sink) => {
+        const replaced = file.kind === 'file' ? new ReplacedBackup(file.path) : undefined;
         const summary = await withCluster(options, io, ({ address, login }) =>
-          writeBackup({ address, login, buckets }, sink, io, isQuiet),
+          writeBackup({ address, login, buckets }, sink, io, isQuiet, (chunk) => replaced?.observe(chunk)),
         );
-        if (file.kind !== 'file') return summary;
-        await checkReplaceable(file.path, summary.unverified);
-        const warning =
-          summary.totalKeys === 0 ? await keepBeforeEmptyBackup(file.path, sink.signal!) : undefined;
+        const warning = await replaced?.prepareReplacement(sink.signal!);
         if (warning !== undefined) printLine(io.stderr, `warning: ${warning}`);
         return summary;
       });

@@ -121,14 +121,22 @@ test('a backup does not replace the file that an interrupted restore needs', asy
   expect(readFileSync(file)).toEqual(whole);
 });
 
-test('a backup without keys keeps the one with keys that it replaces', async () => {
+test('a backup keeps the file that it replaces, unless it continues it', async () => {
+  await declare(cluster.bucket()).users.set({ id: 1, mail: 'changed' });
+  expect(await run(['backup', file])).toMatchObject({ code: 0, err: '' });
   const whole = readFileSync(file);
   writeFileSync(`${file}.own`, whole);
+  // Each reset stands for a store that has started without its volume, and in which the application writes the same keys.
+  for (const copy of [1, 2, 2]) {
+    await cluster.reset();
+    await declare(cluster.bucket()).users.set({ id: 1, mail: 'changed' });
+    expect((await run(['backup', file])).err).toContain(`${file}.kept-${copy}`);
+  }
   await cluster.reset();
-  expect((await run(['backup', file])).err).toContain(`${file}.before-empty`);
+  expect((await run(['backup', file])).err).toContain(`${file}.kept-2`);
   expect(await run(['backup', file])).toMatchObject({ code: 0, err: '' });
   await writeBackupFile(() => createReadStream(file), `${file}.own`, new AbortController().signal);
-  for (const path of [file, `${file}.own`]) expect(readFileSync(`${path}.before-empty`)).toEqual(whole);
+  for (const path of [file, `${file}.own`]) expect(readFileSync(`${path}.kept-1`)).toEqual(whole);
 });
 
 test('a backup of half a restore warns when it is taken, checked and restored', async () => {
