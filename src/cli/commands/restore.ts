@@ -89,7 +89,10 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
     .option('--nearest', 'with --at: use the nearest restore point if the archive does not cover that time')
     .option('--replace', 'flush the target buckets first')
     .option('--abandon', 'give up an interrupted restore into --bucket')
-    .option('--accept-loss', 'with --abandon: empty the bucket, including what was written since the restore began')
+    .option(
+      '--accept-loss',
+      'with --abandon: empty the bucket, including what was written since the restore began',
+    )
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',

@@ -207,7 +207,11 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     obstacles: node.status.lifecycle.readinessReasons(),
     disk: node.status.disk(),
     load: { busyShare: gateway.loopUtilization.share, hottestSlot: node.status.loads.hottest() ?? null },
-    warnings: [...gateway.warnings(), ...node.status.level.earlierReleases.warnings, ...node.status.listFencedBuckets().map(describeRestoring)],
+    warnings: [
+      ...gateway.warnings(),
+      ...node.status.level.earlierReleases.warnings,
+      ...node.status.listFencedBuckets().map(describeRestoring),
+    ],
     certificateExpiresAt:
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),
     hasAuthority: gateway.security?.hasAuthority ?? null,
