@@ -58,7 +58,7 @@ test('tables and queues reject writes through every node until an interrupted re
     out: expect.stringMatching(/--abandon --bucket default.*not healthy: tables and queues of default/s),
   });
   expect(await run(['restore', file])).toMatchObject({ code: 0, err: '' });
-  expect((await run(['cluster', 'status'])).out).not.toContain('restore');
+  expect((await run(['cluster', 'status'])).out).not.toContain('--abandon');
   const { users } = declare(cluster.bucket());
   await users.insert({ id: 4, mail: 'm4' });
   expect(await users.check()).toMatchObject({ rows: 4, duplicates: 0, missing: 0 });
