@@ -9,9 +9,7 @@
 
 import type { EngineRecord } from '../engine/record.js';
 import type { KeyChangeRecord } from './change.js';
-
-/** Saving a shorter value again costs less than looking up whether its key has been saved. */
-const LARGE_RECORD_BYTES = 1024;
+import { SavedKeys } from './saved-keys.js';
 
 /** Called with the bytes of each string, which the script pays for. */
 export type Spend = (bytes: number) => void;
@@ -44,8 +42,7 @@ export class UndoList {
   /** Called with the bytes that commands read and write, to charge them to a script. */
   readonly spend: Spend;
   readonly #replaced: Replaced[] = [];
-  /** The keys of which a large record is saved. */
-  #largeKeys: Map<Changed, Set<string>> | undefined;
+  readonly #saved = new SavedKeys();
   /** The last change of each key, which is the only one that watchers get. Only one key space of a list has watchers. */
   #held: Map<string, { readonly keyspace: Changed; readonly change: KeyChangeRecord }> | undefined;
 
@@ -57,17 +54,8 @@ export class UndoList {
     this.#save({ keyspace, key, record, changedAt: keyspace.changedAt });
   }
 
-  /** An undo ends with a key's oldest record. Later ones would fill the memory if a large value changes thousands of times. */
   #save(replaced: Replaced): void {
-    const { keyspace, key, record } = replaced;
-    if (record !== undefined && record.value.length >= LARGE_RECORD_BYTES) {
-      this.#largeKeys ??= new Map();
-      const keys = this.#largeKeys.get(keyspace) ?? new Set<string>();
-      const name = key.toString('latin1');
-      if (keys.has(name)) return;
-      this.#largeKeys.set(keyspace, keys.add(name));
-    }
-    this.#replaced.push(replaced);
+    if (this.#saved.add(replaced.keyspace, replaced.key, replaced.record)) this.#replaced.push(replaced);
   }
 
   hold(keyspace: Changed, change: KeyChangeRecord): void {

@@ -10,9 +10,7 @@
 import type { EngineRecord } from '../../engine/record.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
 import type { Engine } from '../../engine/types.js';
-
-/** Saving a shorter value again costs less than looking up whether its key has been saved. */
-const LARGE_VALUE_BYTES = 1024;
+import { SavedKeys } from '../../keyspace/saved-keys.js';
 
 interface Changed {
   readonly engine: Engine;
@@ -43,8 +41,7 @@ function catchDamage(read: () => EngineRecord | undefined): OldRecord {
 export class WriteRollback {
   #changes: Change[] | undefined;
   #includesMemory = false;
-  /** The keys of which a large value is saved. */
-  #largeKeys: Map<Changed, Set<string>> | undefined;
+  readonly #saved = new SavedKeys();
 
   /** `includesMemory` is whether a command that changes an engine in memory may hit damage. */
   begin(includesMemory: boolean): void {
@@ -54,7 +51,7 @@ export class WriteRollback {
 
   end(): void {
     this.#changes = undefined;
-    this.#largeKeys = undefined;
+    this.#saved.clear();
   }
 
   /** Must be called before each change of a record. */
@@ -64,22 +61,9 @@ export class WriteRollback {
     // An engine that has all records in memory detects its damage when it loads them.
     if (engine.getRecent === undefined && !this.#includesMemory) return;
     const old = findOld(engine, keyHash, key);
-    if (isLarge(old) && !this.#addLargeKey(keyspace, key)) return;
-    this.#changes.push({ keyspace, changedAt, keyHash, key, old });
-  }
-
-  /**
-   * Returns whether the key is new. Only its oldest record is needed, and a transaction that changes a large value thousands of times
-   * would otherwise keep gigabytes.
-   */
-  #addLargeKey(keyspace: Changed, key: Buffer): boolean {
-    this.#largeKeys ??= new Map();
-    const keys = this.#largeKeys.get(keyspace) ?? new Set<string>();
-    this.#largeKeys.set(keyspace, keys);
-    const name = key.toString('latin1');
-    if (keys.has(name)) return false;
-    keys.add(name);
-    return true;
+    const record = old === 'checkpointed' || old instanceof RecordDamaged ? undefined : old;
+    if (this.#saved.add(keyspace, key, record))
+      this.#changes.push({ keyspace, changedAt, keyHash, key, old });
   }
 
   revert(): void {
@@ -95,10 +79,6 @@ export class WriteRollback {
       keyspace.changedAt = changedAt;
     }
   }
-}
-
-function isLarge(old: Change['old']): boolean {
-  return typeof old === 'object' && !(old instanceof RecordDamaged) && old.value.length >= LARGE_VALUE_BYTES;
 }
 
 function findOld(engine: Engine, keyHash: number, key: Buffer): Change['old'] {
