@@ -57,7 +57,7 @@ const VIRTUAL = {
 
 const PROCESS = {
   ...SHARED,
-  globalSetup: ['scripts/prepare-tests.mjs'],
+  globalSetup: ['scripts/prepare-tests.mjs', 'test/support/setup/compile-cache.ts'],
   setupFiles: ['test/support/processor-time.ts'],
   // With less than one processor, a cluster under load misses the deadlines of its own requests.
   maxWorkers: Math.min(PROCESSORS, MAX_PROCESS_WORKERS),

@@ -9,6 +9,7 @@ import { APPLICATION_RULES } from '../../../src/access/user.js';
 import { prepareCluster } from '../../../src/cli/up/layout.js';
 import type { Bucket } from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
+import { IS_CAMPAIGN } from '../effort.js';
 import { Fleet, type FleetNode, portOf } from '../processes/fleet.js';
 import { connectRealClient, type RealClient, type SecureLogin } from '../processes/real-clients.js';
 import type { FinalCheck } from '../processes/steady-workloads.js';
@@ -28,6 +29,7 @@ import { type Context, connectApplication, type Workload } from './workload.js';
 const FREQUENT_REPAIRS = 'quorum.repairInterval=3s';
 const MAX_NODES = 8;
 const PASSWORD = 'drill';
+const CHEAP_HASH = userWith('admin', PASSWORD, '+@all').passwords[0]!;
 const ONLY_WORKLOAD = process.env.QUOIN_WORKLOAD;
 
 interface DrillOptions {
@@ -105,11 +107,11 @@ export class Drill {
       .map(({ id }) => this.fleet.node(id));
     const url = this.#coordinators.map(({ resp }) => `rediss://admin@${resp}`).join();
     this.environment = { QUOIN_URL: url, QUOIN_CA: ca!, QUOIN_PASSWORD: PASSWORD };
-    const [passwordHash] = userWith('admin', PASSWORD, '+@all').passwords;
-    this.#users.push({ name: 'admin', passwordHash, rules: '~* &* +@all' });
+    this.#users.push({ name: 'admin', passwordHash: CHEAP_HASH, rules: '~* &* +@all' });
     // A sharded store takes users only from its configuration.
     this.#isSharded = layout.shards !== undefined;
-    if (this.#isSharded) this.#users.push({ name: 'app', passwordHash, rules: APPLICATION_RULES.join(' ') });
+    if (this.#isSharded)
+      this.#users.push({ name: 'app', passwordHash: CHEAP_HASH, rules: APPLICATION_RULES.join(' ') });
     await this.#options.prepare?.(this.fleet);
     await this.formCluster();
   }
@@ -118,7 +120,9 @@ export class Drill {
   async formCluster(): Promise<void> {
     await this.start(...this.ids);
     if (this.#isSharded) return;
-    await this.quoin('user', 'add', 'app', '--password-file', '-');
+    // Each start of a node would verify the shipped hash, which takes a fifth of the time of that start.
+    const rules = IS_CAMPAIGN ? [] : ['resetpass', `#${CHEAP_HASH}`, '~*', '&*'];
+    await this.quoin('user', 'add', 'app', ...rules, '--password-file', '-');
   }
 
   /** Runs a command as the administrator, and returns its output. */
@@ -256,7 +260,7 @@ export class Drill {
     const sparedTags = tags.filter(([group]) => groups !== 'all' && !groups.includes(group));
     const spared = this.#coordinators.filter(({ id }) => nodes !== 'all' && !nodes.includes(id));
     const all = [...this.#coordinators.filter((node) => !spared.includes(node)), ...spared];
-    // A first login costs a password hash, and a bucket's first use an election. The workloads begin after both.
+    // A first login may cost a password hash, and a bucket's first use an election. The workloads begin after both.
     await Promise.all(all.map(({ id }) => this.connect(id)));
     const client = connectApplication(all, this.#login);
     for (const { name } of buckets) await Promise.all(tags.map(([, tag]) => client.bucket(name).get(tag)));
