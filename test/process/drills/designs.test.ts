@@ -1,7 +1,8 @@
 /**
  * Each design meets the same faults on one cluster of its preset, while clients use the interface of its paper. Their replies must
  * fit the bucket's model, and no fault may lose a key that was written before an earlier one.
- * The faults that start many processes run only in a campaign and in `npm run test:release`.
+ * Only a campaign and `npm run test:release` run every fault on every preset. `kill.test.ts` and `network.test.ts` kill and pause
+ * the nodes of `practical`, and the simulator gives all these faults to all designs.
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -21,8 +22,12 @@ import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { type SecureLogin, within } from '../../support/processes/real-clients.js';
 import { type ClientProtocol, expectEqualReplicas } from '../../support/recorded-load.js';
 
+type Fault = 'kill' | 'partition' | 'lost disk';
+
 interface Design {
   readonly preset: string;
+  /** The faults that also run outside a campaign. */
+  readonly faults: readonly Fault[];
   /** Values of `--set`. */
   readonly settings?: readonly string[];
   /** Default: the Redis protocol. */
@@ -33,13 +38,13 @@ interface Design {
   readonly tables?: string;
 }
 
-const PRACTICAL: Design = { preset: 'practical', tables: 'default' };
-const MEMORY: Design = { preset: 'memory', protocol: speakRest, tables: 'shop' };
+const PRACTICAL: Design = { preset: 'practical', faults: ['partition', 'lost disk'], tables: 'default' };
+const MEMORY: Design = { preset: 'memory', faults: ['lost disk'], protocol: speakRest, tables: 'shop' };
 const PRESETS: readonly Design[] = [
   PRACTICAL,
-  { preset: 'simple', protocol: speakGetAndPut, isAsynchronous: true },
-  { preset: 'chord', protocol: speakGrpc, isAsynchronous: true },
-  { preset: 'mencius', protocol: speakGrpc, tables: 'shop' },
+  { preset: 'simple', faults: ['lost disk'], protocol: speakGetAndPut, isAsynchronous: true },
+  { preset: 'chord', faults: ['partition'], protocol: speakGrpc, isAsynchronous: true },
+  { preset: 'mencius', faults: ['kill'], protocol: speakGrpc, tables: 'shop' },
   MEMORY,
 ];
 /** With frequent checkpoints, a start finds some writes in the engine's files and others in the log. */
@@ -104,7 +109,9 @@ function useProxy(drill: Drill): () => string {
   return readAddress;
 }
 
-function drillDesign({ preset, settings = [], protocol, isAsynchronous = false, tables }: Design): void {
+function drillDesign(design: Design): void {
+  const { preset, faults, settings = [], protocol, isAsynchronous = false, tables } = design;
+  const testOf = (fault: Fault) => (faults.includes(fault) ? test : campaignTest);
   const { isSharded = false, proxy: hasProxy } = getPreset(preset);
   const drill: Drill = new Drill({
     preset,
@@ -173,7 +180,7 @@ function drillDesign({ preset, settings = [], protocol, isAsynchronous = false, 
     await expectKept();
   });
 
-  test('the others serve while a node is killed, and it returns with all writes', async () => {
+  testOf('kill')('the others serve while a node is killed, and it returns with all writes', async () => {
     const { victim, scope } = await findVictim();
     await run(
       { ...scope, ...(IS_CAMPAIGN && { workloads: undefined, buckets: [tables ?? 'quorum'] }) },
@@ -186,7 +193,7 @@ function drillDesign({ preset, settings = [], protocol, isAsynchronous = false, 
     );
   });
 
-  test('the others serve while a node is paused, and it catches up', async () => {
+  campaignTest('the others serve while a node is paused, and it catches up', async () => {
     const { victim, scope } = await findVictim();
     await run(scope, async () => {
       await drill.hurry();
@@ -195,42 +202,47 @@ function drillDesign({ preset, settings = [], protocol, isAsynchronous = false, 
     });
   });
 
-  test(`a node that is cut off ${isAsynchronous ? 'takes writes, which the others get later' : 'serves no stale read and acknowledges no write'}`, async () => {
-    const { victim, replica, scope } = await findVictim();
-    const send = async (id: string, path: string): Promise<string> =>
-      String((await drill.fleet.get(id, path)).body);
-    const put = (id: string, value: string): Promise<void> =>
-      expect.poll(() => send(id, `/put?key=key&value=${value}`), { interval: 500 }).toBe('OK\n');
-    await put(victim, 'before');
-    await expectEqualReplicas(drill.fleet);
-    await run(scope, async () => {
-      const [reader, writer] = [await drill.connect(victim), await drill.connect(victim)];
-      await drill.hurry();
-      await isolate(drill.fleet, victim, async () => {
-        if (isAsynchronous) {
-          await put(victim, 'during');
+  testOf('partition')(
+    `a node that is cut off ${isAsynchronous ? 'takes writes, which the others get later' : 'serves no stale read and acknowledges no write'}`,
+    async () => {
+      const { victim, replica, scope } = await findVictim();
+      const send = async (id: string, path: string): Promise<string> =>
+        String((await drill.fleet.get(id, path)).body);
+      const put = (id: string, value: string): Promise<void> =>
+        expect.poll(() => send(id, `/put?key=key&value=${value}`), { interval: 500 }).toBe('OK\n');
+      await put(victim, 'before');
+      await expectEqualReplicas(drill.fleet);
+      await run(scope, async () => {
+        const [reader, writer] = [await drill.connect(victim), await drill.connect(victim)];
+        await drill.hurry();
+        await isolate(drill.fleet, victim, async () => {
+          if (isAsynchronous) {
+            await put(victim, 'during');
+            await untilOthersServe();
+            // The old value proves that the links are cut.
+            expect(await send(replica, `/get?key=key${isSharded ? '&consistency=stale' : ''}`)).toBe(
+              'before',
+            );
+            return;
+          }
+          const write = writer.call('SET', '{key}alone', 'acknowledged');
+          write.catch(() => undefined);
+          await put(replica, 'during');
+          const read = reader.call('GET', 'key');
+          read.catch(() => undefined);
           await untilOthersServe();
-          // The old value proves that the links are cut.
-          expect(await send(replica, `/get?key=key${isSharded ? '&consistency=stale' : ''}`)).toBe('before');
-          return;
-        }
-        const write = writer.call('SET', '{key}alone', 'acknowledged');
-        write.catch(() => undefined);
-        await put(replica, 'during');
-        const read = reader.call('GET', 'key');
-        read.catch(() => undefined);
-        await untilOthersServe();
-        for (const reply of [write, read]) await expect(within(0, reply)).rejects.toThrow();
+          for (const reply of [write, read]) await expect(within(0, reply)).rejects.toThrow();
+        });
       });
-    });
-    expect(await drill.openBucket('default').getText('key')).toBe('during');
-  });
+      expect(await drill.openBucket('default').getText('key')).toBe('during');
+    },
+  );
 
   campaignTest('nothing is lost when all nodes are killed at once and restarted', () =>
     run(EVERYTHING, () => drill.kill(...drill.ids)),
   );
 
-  test('a node that has lost its disk is refilled', async () => {
+  testOf('lost disk')('a node that has lost its disk is refilled', async () => {
     const { victim, replica, scope } = await findVictim();
     await run({ ...scope, nodes: isAsynchronous ? 'all' : [victim, replica] }, async () => {
       if (isAsynchronous)
