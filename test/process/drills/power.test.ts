@@ -3,6 +3,7 @@
  * there afterwards. Meanwhile `sync-order.ts` looks for the missing syncs that ext4 would hide.
  */
 import { expect, test } from 'vitest';
+import { variants } from '../../support/effort.js';
 import { PowerDrill, type PowerOptions } from '../../support/power/power-drill.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -60,9 +61,10 @@ test('a directory keeps every acknowledged row, job and key across each power lo
 });
 
 test('three nodes keep every acknowledged row and job when all lose power at once', async () => {
+  // A node compacts its store as a directory does, but the backup of a cluster is written by the command line.
   await runDrill({ nodes: 3, storage: STORAGE }, [
     'before the commit of a checkpoint',
-    'in the copy of a compaction',
+    ...variants<Cut>(['in the copy of a compaction'], 0),
     'in a backup that replaces another',
   ]);
 });
