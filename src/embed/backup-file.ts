@@ -1,17 +1,29 @@
 /** `store.backup` writes the file that `quoin backup` would, and verifies its bytes on the way. Both protect the file that they replace. */
 import { createReadStream, statSync } from 'node:fs';
-import { QuoinError } from '../base/errors.js';
+import { link, rename, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { asError, QuoinError } from '../base/errors.js';
 import { isElementsBucket } from '../base/key-mapping.js';
 import { unlessAborted } from '../client/signals.js';
+import { retryWhileBusyInBackground } from '../env/real/platform/busy-files.js';
+import { syncDirectory } from '../env/real/platform/sync-directory.js';
 import { type BackupChunk, type BackupRecord, readBackup } from '../services/backup/format.js';
-import { replaceFileWhenComplete, toFileError } from './replace-file.js';
+import { followLinks, replaceFileWhenComplete, toFileError } from './replace-file.js';
 
-/** Yields as much as can be read. Nothing more could be restored from the file, which may be missing or no backup. */
-async function* readIntactChunks(file: string): AsyncGenerator<BackupChunk, void, undefined> {
+/** Returns whether a file that could not be read may be a backup all the same, as one of another user or of a later release. */
+function mayBeRestorable(error: unknown): boolean {
+  const { code }: NodeJS.ErrnoException = asError(error);
+  return code !== 'ENOENT' && code !== 'BACKUP_DAMAGED' && code !== 'BACKUP_FAILED';
+}
+
+/** Yields as much as can be read. */
+async function* readIntactChunks(
+  file: string,
+): AsyncGenerator<BackupChunk | { kind: 'unreadable' }, void, undefined> {
   try {
     yield* readBackup(createReadStream(file));
-  } catch {
-    return;
+  } catch (error) {
+    if (mayBeRestorable(error)) yield { kind: 'unreadable' };
   }
 }
 
@@ -52,17 +64,19 @@ export class ReplacedBackup {
   }
 
   /**
-   * Copies the file unless the complete new backup continues it, and then resolves to a warning. Rejects if the file has the rest of
+   * Keeps the file unless the complete new backup continues it, and then resolves to a warning. Rejects if the file has the rest of
    * an unfinished restore.
    */
   async prepareReplacement(signal: AbortSignal): Promise<string | undefined> {
     if (await this.#isDispensable(signal)) return undefined;
-    const [first, second] = [`${this.#file}.kept-1`, `${this.#file}.kept-2`];
+    const path = await followLinks(this.#file);
+    const [first, second] = [`${path}.kept-1`, `${path}.kept-2`];
     // The smaller copy gives way, so that a store which starts empty each day does not push the real one out.
     const kept = measureFile(first) <= measureFile(second) ? first : second;
-    await replaceFileWhenComplete(kept, signal, async (sink) => {
-      for await (const bytes of createReadStream(this.#file)) await sink.write(bytes as Buffer);
-    });
+    await retryWhileBusyInBackground(() => rm(kept, { force: true }));
+    // A link needs no space, and keeps the file's time. Some file systems have none, and Linux allows none to a file of another user.
+    await link(path, kept).catch(() => retryWhileBusyInBackground(() => rename(path, kept)));
+    await syncDirectory(dirname(path));
     return `the backup shares no record with the one that it replaces, which may be another store's and is kept as ${kept}`;
   }
 
@@ -70,13 +84,13 @@ export class ReplacedBackup {
     let hasKeys = false;
     for await (const chunk of readIntactChunks(this.#file)) {
       signal.throwIfAborted();
+      if (chunk.kind === 'unreadable') return false;
       if (chunk.kind === 'head') this.#checkNotRestoring(chunk.metadata.id);
       if (chunk.kind !== 'records') continue;
       for (const { bucketId, key, version, expiresAtMs } of chunk.records) {
-        if (isElementsBucket(bucketId)) continue;
         const oldest = this.#oldest.get(bucketId);
         if (oldest?.version === version && oldest.key.equals(key)) return true;
-        hasKeys ||= expiresAtMs === 0 || expiresAtMs > this.#atMs;
+        if (!isElementsBucket(bucketId)) hasKeys ||= expiresAtMs === 0 || expiresAtMs > this.#atMs;
       }
     }
     return !hasKeys;

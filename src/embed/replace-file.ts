@@ -41,7 +41,7 @@ export const isSameFile = (left: Stats, right: Stats): boolean =>
   left.dev === right.dev && left.ino === right.ino;
 
 /** Follows the symbolic links at the end of a path, even if the last one points to a file that does not exist yet. */
-async function followLinks(path: string): Promise<string> {
+export async function followLinks(path: string): Promise<string> {
   const target = await readlink(path).catch(() => undefined);
   return target === undefined ? path : await followLinks(resolve(await realpath(dirname(path)), target));
 }

@@ -1,5 +1,5 @@
 /** `quoin restore` against three nodes, while an application uses a table and a queue. */
-import { createReadStream, readFileSync, writeFileSync } from 'node:fs';
+import { createReadStream, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
@@ -137,6 +137,33 @@ test('a backup keeps the file that it replaces, unless it continues it', async (
   expect(await run(['backup', file])).toMatchObject({ code: 0, err: '' });
   await writeBackupFile(() => createReadStream(file), `${file}.own`, new AbortController().signal);
   for (const path of [file, `${file}.own`]) expect(readFileSync(`${path}.kept-1`)).toEqual(whole);
+});
+
+test('a kept file stays on its volume, takes no new space, and is not newer than its successor', async () => {
+  const link = join(createTestDirectory(), 'link.quoin');
+  symlinkSync(file, link);
+  const { ino, mtimeMs } = statSync(file);
+  await cluster.reset();
+  expect((await run(['backup', link])).code).toBe(0);
+  expect(statSync(`${file}.kept-1`)).toMatchObject({ ino, mtimeMs });
+});
+
+test('a backup keeps a file that only a later release can read', async () => {
+  const later = readFileSync(file);
+  later[later.indexOf('\n') + 1] = 99;
+  writeFileSync(file, later);
+  expectFailure(await quoin(['backup', '--check', file]), 1, 'NOT_SUPPORTED');
+  expect((await run(['backup', file])).err).toContain(`${file}.kept-1`);
+  expect(readFileSync(`${file}.kept-1`)).toEqual(later);
+});
+
+test('a backup continues the file of a store whose only key is a collection that grows', async () => {
+  await cluster.reset();
+  const scores = cluster.bucket().hash('scores');
+  await scores.setMany(Object.fromEntries(Array.from({ length: 600 }, (_, at) => [`player${at}`, '1'])));
+  await run(['backup', file]);
+  await scores.set('newcomer', '1');
+  expect(await run(['backup', file])).toMatchObject({ code: 0, err: '' });
 });
 
 test('a backup of half a restore warns when it is taken, checked and restored', async () => {
