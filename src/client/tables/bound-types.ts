@@ -25,8 +25,8 @@ const ISO_TEXT = /^\d{4}-(0[1-9]|1[0-2])(-[0-3]\d(T\d\d.*)?)?$/;
 const STORED_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 /** Such text sorts among stored dates as its time does. Text with an offset from UTC does not. */
 const START_OF_DATE = /^\d{4}(-\d\d){0,2}(-|T[\d:.]*Z?)?$/;
-/** Text that begins with a year sorts among ISO dates, and one repeated character, as in `zzz`, is meant to sort outside them. */
-const BOUND_OF_ISO_TEXT = /^\d{0,4}$|^\d{4}-|^(.)\1*$/u;
+/** Text that begins with a year sorts among ISO dates, and one repeated character, as in `zzz` or `2020~`, marks an end of them. */
+const BOUND_OF_ISO_TEXT = /^\d{0,4}(?:(\D)\1*)?$|^\d{4}-|^(\d)\2*$/u;
 /** Only a schema that takes every value returns this one. */
 const ANY_VALUE = Symbol('any value');
 

@@ -83,8 +83,9 @@ test.each([
 
 test('clear takes text that only marks an end of ISO days', async () => {
   const days = bucket.table('days', z.object({ day: z.string() }), { key: ['day'] });
-  await days.setMany(['2020-01-01', '2020-01-02'].map((day) => ({ day })));
-  expect([await days.clear({ to: ['2020-01-01~'] }), await days.clear({ to: ['zzz'] })]).toEqual([1, 1]);
+  await days.setMany(['2020-01-01', '2020-01-02', '2021-01-01', '2022-01-01'].map((day) => ({ day })));
+  for (const end of ['2020-01-01~', '2020\uffff', '2021~', 'zzz'])
+    expect(await days.clear({ to: [end] })).toBe(1);
 });
 
 test('a read warns of a bound of another type, also in an index', async () => {
