@@ -26,9 +26,7 @@ const STORED_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 /** Such text sorts among stored dates as its time does. Text with an offset from UTC does not. */
 const START_OF_DATE = /^\d{4}(-\d\d){0,2}(-|T[\d:.]*Z?)?$/;
 /** Text that begins with a year sorts among ISO dates, and one repeated character, as in `zzz` or `2020~`, marks an end of them. */
-const BOUND_OF_ISO_TEXT = /^\d{0,4}(?:(\D)\1*)?$|^\d{4}-|^(\d)\2*$/u;
-/** Only a schema that takes every value returns this one. */
-const ANY_VALUE = Symbol('any value');
+const BOUND_OF_ISO_TEXT = /^\d{0,4}(?:(\D)\1*)?$|^\d{4}-(?!\d-)|^(\d)\2*$/u;
 
 const describeType = (value: unknown): string =>
   typeof value === 'string' ? 'text' : `a ${getTypeTag(value).toLowerCase()}`;
@@ -131,7 +129,8 @@ export class BoundTypeChecker {
     // The schema's consent proves nothing in the cases below. But a right bound may find no rows, once those of its kind are gone.
     if (firstKey === undefined) return undefined;
     if (isOtherDateForm(stored, value)) return describe('dates as ISO text');
-    return (await readAs(ANY_VALUE)) === ANY_VALUE ? describe(describeType(read)) : undefined;
+    // No key holds an array, so a schema that returns one takes every JSON value.
+    return Array.isArray(await readAs([])) ? describe(describeType(read)) : undefined;
   }
 
   async #readNeighbours(

@@ -72,6 +72,8 @@ test('clear rejects a date for serial numbers that only resemble months', async 
 
 test.each([
   ['a field of any type', z.any(), [1, 2, 3], '2', 2],
+  ['a field of any JSON', z.json(), [1, 2, 3], '2', 2],
+  ['padded months', z.string(), ['2020-01-01', '2020-01-05', '2020-09-01'], '2020-1-2', '2020-01-02'],
   ['ISO times', z.string(), [1, 2, 3].map((day) => toDay(day).toJSON()), String(toDay(2)), '2020-01-02'],
   ['ISO days', z.iso.date(), ['2020-01-01', '2020-01-02', '2020-01-03'], '20200102', '2020-01-02'],
 ])('clear judges its bound by the stored keys of %s', async (_kind, id, ids, wrong, right) => {
