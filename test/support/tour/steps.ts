@@ -19,7 +19,9 @@ const { open, startCluster } = (await import(PACKAGE)) as typeof import('../../.
 const [, SELF = '', NAME = '', PORT = ''] = process.argv;
 const README_PROGRAM = fileURLToPath(new URL('shop.mjs', import.meta.url));
 const TIMEOUT_MS = 240_000;
-const UP = ['up', '--base-port', PORT, '--set', 'cluster.electionTimeout=4s'];
+/** An emulator takes seconds to translate the code of a first request, and the retries of a client that gives up would swamp its nodes. */
+const IS_EMULATED = process.env.QEMU_CPU !== undefined;
+const UP = ['up', '--base-port', PORT, '--set', `cluster.electionTimeout=${IS_EMULATED ? 20 : 4}s`];
 const KEYS = 100;
 
 const formatValue = (index: number): string => `${index}`.padEnd(2000, '.');
@@ -29,7 +31,7 @@ const formatUrl = (nodes: number): string =>
     .map((index) => `redis://127.0.0.1:${Number(PORT) + index}`)
     .join();
 const openStore = (location = './data', options: Parameters<typeof open>[1] = {}) =>
-  open(location, { timeoutMs: TIMEOUT_MS, ...options });
+  open(location, { timeoutMs: TIMEOUT_MS, ...(IS_EMULATED && { attemptTimeoutMs: 60_000 }), ...options });
 
 async function writeKeys(store: Store, count = KEYS): Promise<void> {
   await Promise.all(listIndexes(count).map((index) => store.bucket().set(`k${index}`, formatValue(index))));
@@ -218,11 +220,12 @@ const STEPS = {
   restart: () =>
     runDetached(1, async (url) => {
       await openAndWrite(url);
-      // `quoin ps` waits only two seconds for a node's reply.
+      // `quoin ps` waits only two seconds for a node's reply, and an emulator needs them to send the request.
+      const row = IS_EMULATED ? /n1\s+(serving|waiting)\s+\d+/ : /n1\s+serving/;
       await waitFor(
-        'quoin ps to show a serving node',
+        'quoin ps to show the node',
         TIMEOUT_MS,
-        async () => /n1\s+serving/.exec(await runQuoin('ps')) ?? undefined,
+        async () => row.exec(await runQuoin('ps')) ?? undefined,
       );
       await runQuoin('restart', 'n1');
       await openAndCheck(url);
