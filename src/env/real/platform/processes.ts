@@ -14,7 +14,8 @@ function checkProcessFiles(): void {
 
 function readProcessStat(pid: number): readonly string[] {
   checkProcessFiles();
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  // The file of the first thread has the same fields. QEMU replaces a process's own `/proc/PID/stat` with one that has another start time.
+  const stat = readFileSync(`/proc/${pid}/task/${pid}/stat`, 'utf8');
   // The command's name stands in parentheses and may contain spaces.
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
