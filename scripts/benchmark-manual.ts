@@ -58,7 +58,7 @@ export const MANUAL_SECTIONS: readonly Section[] = [
       "ioredis appends to a list through Sentinels, with [the manual's options](start/failover.md). The list then shows lost and repeated writes.",
       `Valkey has two replicas, \`appendfsync always\`, and \`down-after-milliseconds ${LEADER_SILENCE_MS}\`. Each fault runs once.`,
       'The application sends no `WAITAOF`, so only Quoin waits for a replica.',
-      'ioredis [repeats the writes](start/failover.md#what-a-retry-can-repeat) that are in flight when their master falls silent, so their number depends on that moment.',
+      'ioredis [repeats the writes](start/failover.md#what-a-retry-can-repeat) that are in flight when their master falls silent, which is a matter of chance.',
     ],
   }),
   describePart(briefSizes, {
