@@ -91,7 +91,7 @@ export function withConnection(command: Command): Command {
     .addOption(
       new Option(
         '--url <urls>',
-        `nodes to connect to, redis://host:port or http://host:port, separated by commas, or a directory such as ./data (or QUOIN_URL; default ${DEFAULT_URL} and the next two ports)`,
+        `nodes to connect to, redis://host:port or http://host:port, separated by commas, or a directory such as ./data (or QUOIN_URL; default ${DEFAULT_URL} and the next two ports); quoin:// is deprecated: use redis://`,
       ).argParser((text: string, before?: string) => (before === undefined ? text : `${before},${text}`)),
     )
     .option(
