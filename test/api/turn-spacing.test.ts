@@ -28,7 +28,7 @@ class Machine implements SpacingHost {
   }
 }
 
-describe('Between the turns of the Redis-protocol server', () => {
+describe('Between the loop iterations of the Redis-protocol server', () => {
   const clients: ThrottledClient[] = Array.from({ length: 80 }, () => ({ activeIn: 0 }));
   let machine: Machine;
   let spacing: IterationThrottle;

@@ -20,7 +20,7 @@ describe('limits', () => {
     expect(LIMITS.maxPeerQueueBytes).toBeGreaterThan(LIMITS.maxUncommittedBytes);
   });
 
-  test('a large message is cut into pieces smaller than a gathered batch', () => {
+  test('a large message is cut into chunks smaller than a gathered batch', () => {
     expect(LIMITS.maxFrameBytes).toBeLessThan(LIMITS.maxEntryBytes);
     expect(LIMITS.maxAppendBytes).toBeGreaterThanOrEqual(LIMITS.maxEntryBytes);
   });

@@ -195,7 +195,7 @@ describe('tables of repair', () => {
     expect(shown).toContain('| r = 3, one replica slowed | 1.0 |');
   });
 
-  test('are refused when a row does not fit the head', () => {
+  test('are refused when a row does not fit the header', () => {
     const table = {
       title: 'a table',
       rows: [

@@ -106,7 +106,7 @@ test('bandwidth is what was asked for, and a server whose client does not read i
   expect(written).toBeLessThan(32 * 1024 * 1024);
 });
 
-test('the slicer cuts data into pieces', async () => {
+test('the slicer cuts data into chunks', async () => {
   const client = await openClient(
     (await openProxy(await startEcho(), { sliceBytes: 4, sliceDelayMs: 2 })).port,
   );

@@ -252,7 +252,7 @@ describe('a node that is configured otherwise', () => {
   });
 });
 
-test('whatever comes and goes, ordinals are unique, groups have members in the map, and the map survives its bytes', () => {
+test('after any joins and removals, ordinals are unique, groups have members in the map, and the map round-trips', () => {
   const steps = fc.array(
     fc.record({
       kind: fc.constantFrom('add', 'remove', 'settle', 'configure'),

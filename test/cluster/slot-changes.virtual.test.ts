@@ -127,8 +127,8 @@ describe('migrations that have not begun', () => {
   });
 });
 
-describe('movements that are paused', () => {
-  test('stay planned, and what was planned meanwhile has not begun: it can be taken back', () => {
+describe('paused slot migrations', () => {
+  test('stay planned, and one that is planned during the pause can be cancelled', () => {
     const state = new State();
     state.plan({ first: 0, last: 4, group: 2 });
     state.pause(true);
@@ -227,7 +227,7 @@ describe('a plan for slots', () => {
     expect(brief(state.map.moves)).toEqual(['7-7 1>2 #2']);
   });
 
-  test('is not misled by the report of an earlier movement', () => {
+  test('ignores the report of an earlier migration', () => {
     const state = new State();
     state.plan({ first: 7, last: 7, group: 2 });
     state.moved({ first: 7, last: 7, movement: 2 });

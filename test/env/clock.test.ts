@@ -4,7 +4,7 @@ import { RealRandom } from '../../src/env/real/random.js';
 import { until } from './until.js';
 
 describe('The real clock', () => {
-  it('runs deferred callbacks in order, never inside the call, and new ones in a later turn', async () => {
+  it('runs deferred callbacks in order, never inside the call, and new ones in a later loop iteration', async () => {
     const clock = new RealClock();
     const seen: string[] = [];
     clock.defer(() => {

@@ -8,7 +8,7 @@ const world = new ScriptWorld();
 
 const ENDED = /^-ERR the script was ended/;
 
-describe('a script cannot leave its world', () => {
+describe('a script cannot leave its sandbox', () => {
   const NAMES = [
     'constructor',
     '__proto__',

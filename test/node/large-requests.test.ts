@@ -79,7 +79,7 @@ class Way {
 describe('on the way to a group', () => {
   const [one, other] = [{}, {}];
 
-  test('a few pieces are in flight at a time, and small requests of other clients pass them', () => {
+  test('a few chunks are in flight at a time, and small requests of other clients pass them', () => {
     const way = new Way();
     way.submit(one, 'SET', 'a', LONG);
     way.submit(other, 'SET', 'a', '1');
@@ -118,7 +118,7 @@ describe('on the way to a group', () => {
     expect(way.rounds().at(-1)).toEqual(['get a']);
   });
 
-  test('a piece without an answer fails the write for certain, with the large requests that have waited as long', () => {
+  test('a chunk without a response fails its write definitely, and the large requests that have waited as long', () => {
     const way = new Way();
     way.submit(one, 'SET', 'a', LONG);
     way.submit(one, 'SET', 'b', LONG);
@@ -295,7 +295,7 @@ describe('in a cluster', () => {
     expect(await world.run(nodes[1]!, ['GET', 'a'], { bucket: 'eventual' })).toBe(LONG);
   });
 
-  test('a write happens once when its leader dies among the pieces, and when the client sends it again', async () => {
+  test('a write happens once when its leader dies between chunks, and when the client sends it again', async () => {
     const world = new NodeWorld('failover', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     await world.run(nodes[0]!, ['SET', 'a', '>']);
@@ -314,7 +314,7 @@ describe('in a cluster', () => {
     expect(await world.run(second!, ['GET', 'a'])).toBe(`>${LONG}`);
   });
 
-  test('pieces count against maxMemory, and a value that cannot fit evicts nothing', async () => {
+  test('chunks count against maxMemory, and a value that cannot fit evicts nothing', async () => {
     const world = new NodeWorld('bounded', 1, { keys: 'spread' });
     const retention = { maxIdleMs: 0, maxMemoryBytes: 1000 * KIB, eviction: 'lru' } as const;
     onTestFinished(changeLimits({ valueChunkBytes: 40 * KIB }));

@@ -63,7 +63,7 @@ describe('the keys of several groups', () => {
     expect(keysOf(await pageOf(groups, { from: to, to: from }))).toEqual([]);
   });
 
-  test('of a group with many keys are read in several turns', async () => {
+  test('of a group with many keys are read in several loop iterations', async () => {
     const groups = new MachineGroups(() => 1);
     const names = Array.from({ length: LIMITS.maxScanKeys + 500 }, (_, number) => `many:${number}`).sort();
     groups.set(...names);
@@ -71,7 +71,7 @@ describe('the keys of several groups', () => {
     expect(groups.asked.length).toBeGreaterThan(1);
   });
 
-  test('that live together are read in order, and in one turn', async () => {
+  test('that live together are read in order, and in one loop iteration', async () => {
     const groups = new MachineGroups(thirds, { ...bucketOf(0), slot: 9000 }, () => {
       const engine = new MemoryEngine();
       engine.keyOrder = new KeyOrder(engine, new MemoryEngine());

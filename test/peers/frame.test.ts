@@ -113,7 +113,7 @@ describe('the frame codec', () => {
     );
   });
 
-  test('reads noise as nothing but a DecodeError or a frame', () => {
+  test('decodes random bytes to a frame, or throws only DecodeError', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         try {

@@ -57,7 +57,7 @@ const text = (letter: string, sizeBytes: number): Buffer => Buffer.alloc(sizeByt
 const LARGE = LIMITS.maxFrameBytes * 3 + 17;
 
 describe('an outbox', () => {
-  test('sends all messages of a turn in one frame, in order', () => {
+  test('sends all messages of a loop iteration in one frame, in order', () => {
     const { outbox, link } = connected();
     write(outbox, MESSAGE.raft, 1, text('a', 3));
     write(outbox, MESSAGE.heartbeat, 2, text('b', 0));
@@ -70,7 +70,7 @@ describe('an outbox', () => {
     ]);
   });
 
-  test('sends a hello whole, however long the map in it is: a node that does not know the sender takes no pieces', () => {
+  test('sends a hello whole, however long the map in it is: a node that does not know the sender takes no chunks', () => {
     const { outbox, link } = connected();
     write(outbox, MESSAGE.hello, 0, text('h', LARGE));
     outbox.flush();
@@ -88,7 +88,7 @@ describe('an outbox', () => {
     expect(link.sent).toHaveLength(1);
   });
 
-  test('cuts a large message into pieces no larger than a frame may be', () => {
+  test('cuts a large message into chunks no larger than a frame may be', () => {
     const { outbox, link } = connected();
     write(outbox, MESSAGE.raft, 1, text('a', LARGE));
     outbox.flush();
@@ -98,7 +98,7 @@ describe('an outbox', () => {
     expect(outbox.queuedBytes).toBe(0);
   });
 
-  test('sends what came before a large message of the same turn, and goes on behind it', () => {
+  test('sends what came before a large message of the same loop iteration, and goes on behind it', () => {
     const { outbox, link } = connected();
     write(outbox, MESSAGE.heartbeat, 1, text('a', 5));
     write(outbox, MESSAGE.raft, 1, text('b', LARGE));
@@ -137,7 +137,7 @@ describe('an outbox', () => {
     expect(outbox.queuedBytes).toBe(0);
   });
 
-  test('keeps messages of a lane behind the pieces before them, and lets other lanes pass', () => {
+  test('keeps messages of a lane behind the chunks before them, and lets other lanes pass', () => {
     const { outbox, link } = connected();
     link.room = 1;
     write(outbox, MESSAGE.raft, 1, text('a', LARGE));
@@ -187,7 +187,7 @@ describe('an outbox', () => {
     expect(outbox.queuedBytes).toBe(0);
   });
 
-  test('sends a frame early once it is large, so that no turn makes an endless one', () => {
+  test('sends a frame early once it is large, so that no loop iteration makes an endless one', () => {
     const { outbox, link } = connected();
     for (let i = 0; i < 40; i++) write(outbox, MESSAGE.raft, 1, text('a', LIMITS.maxFrameBytes / 2));
     expect(link.sent.length).toBeGreaterThan(1);
@@ -273,7 +273,7 @@ describe('an outbox', () => {
   });
 });
 
-describe('putting pieces together', () => {
+describe('the reassembly of chunks', () => {
   function chunksOf(letters: readonly string[]): Buffer[] {
     const { outbox, link } = connected();
     for (const letter of letters) write(outbox, MESSAGE.raft, 1, text(letter, LIMITS.maxFrameBytes * 2 + 5));
@@ -281,7 +281,7 @@ describe('putting pieces together', () => {
     return link.sent;
   }
 
-  test('drops a message of which a piece is missing, and takes the next one', () => {
+  test('drops a message of which a chunk is missing, and takes the next one', () => {
     const frames = chunksOf(['a', 'b']);
     for (let lost = 0; lost < 3; lost++) {
       const rest = frames.filter((_, position) => position !== lost);
@@ -289,7 +289,7 @@ describe('putting pieces together', () => {
     }
   });
 
-  test('never makes a message of pieces that came in another order, or twice', () => {
+  test('never makes a message of chunks that came in another order, or twice', () => {
     const frames = chunksOf(['a', 'b']);
     fc.assert(
       fc.property(fc.array(fc.nat(frames.length - 1), { maxLength: 20 }), (order) => {

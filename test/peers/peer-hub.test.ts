@@ -220,7 +220,7 @@ describe('the checks of incoming frames', () => {
     expect([fixture.messages, fixture.hub.getBootId('n2')]).toEqual([[], '']);
   });
 
-  test('a message in pieces is handed on once it is whole, on one link', async () => {
+  test('a message in chunks is handed on once it is whole, on one link', async () => {
     const sender = await Fixture.serving();
     const receiver = await Fixture.serving();
     const out = sender.link('n2');
@@ -729,7 +729,7 @@ describe('a peer that has moved', () => {
 });
 
 describe('what is sent', () => {
-  test('goes out with the flush, to each peer in one frame under the present epoch', async () => {
+  test('goes out with the flush, to each peer in one frame under the current epoch', async () => {
     const { hub, env } = await Fixture.serving();
     const link = env.network.dialled('n2:9001');
     link.open();

@@ -66,7 +66,7 @@ test('different weights are refused: all nodes have the same share', () => {
   );
 });
 
-test('the moves of a slot lead from the first group to its present one', () => {
+test('the moves of a slot lead from the first group to its current one', () => {
   for (const count of [1, 3, 4, 48])
     for (let slot = 0; slot < SLOT_COUNT; slot += 37) {
       const moves = listShardMoves(slot, [count]).reverse();

@@ -47,7 +47,7 @@ describe('a cluster of three', () => {
     expect(await world.run(second!, ['GET', 'k3'])).toBe('of n3');
   });
 
-  test('refuses writes that need room when most disks are full, and reads and deletes on', async () => {
+  test('rejects writes that need space when most disks are full, but still reads and deletes', async () => {
     const world = new NodeWorld('full disks', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const [first, second, third] = nodes;

@@ -171,7 +171,7 @@ test('a machine sends its token only to the cluster that has issued it', async (
   expect(() => parseJoinToken(`${token.slice(0, -1)}`)).toThrow('not a whole join token');
 });
 
-test('a node renews its certificate by showing the present one, and for no other name', async () => {
+test('a node renews its certificate by showing the current one, and for no other name', async () => {
   const key = newKey();
   const cert = authority.issue('n3', ['db.example'], createPublicKey(key));
   const identity = { cert, key: certificateText(key, ''), ca: authority.certificate };

@@ -191,7 +191,7 @@ test('files are read again when a link to their folder is swapped, as Kubernetes
   expect(await subject()).toBe('second');
 });
 
-test('an expiry is announced in time', () => {
+test('a node warns before its certificate expires', () => {
   const open = (validDays: number): readonly string[] => {
     const configuration = tlsConfiguration(authority.files(`for${validDays}`, { validDays }));
     const tls = new NodeTls({ configuration, clusterName: 'quoin', node: undefined, logger: SILENT_LOGGER });

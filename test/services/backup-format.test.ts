@@ -87,7 +87,7 @@ describe('the format of backups', () => {
     });
   });
 
-  test('shows pieces that are missing, doubled or not finished', async () => {
+  test('shows chunks that are missing, doubled or not finished', async () => {
     const encoder = new BackupEncoder();
     const head = Buffer.concat(encoder.metadata(HEAD));
     const records = Buffer.concat(encoder.records(1, 0, Buffer.alloc(0)));

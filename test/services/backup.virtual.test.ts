@@ -209,7 +209,7 @@ describe('a backup', () => {
       expect(await backUp()).toEqual({ problems: [], finished: 2 });
     });
 
-    test('does not when members answer before all logs are cut', async () => {
+    test('is inconsistent if members respond before all logs are cut', async () => {
       undos.push(
         patchMethod(OpenCuts.prototype, 'respond', () => (request, reply) => {
           request.respond(reply);
@@ -219,7 +219,7 @@ describe('a backup', () => {
     });
   });
 
-  test('does not when groups go on writing before all have stopped', async () => {
+  test('is inconsistent if groups resume writing before all have stopped', async () => {
     undos.push(
       patchMethod(WriteHold.prototype, 'isHolding', () => () => false),
       patchMethod(WriteHold.prototype, 'take', () => () => true),

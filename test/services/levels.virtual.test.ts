@@ -144,7 +144,7 @@ describe('a managed cluster', () => {
     await cluster.untilLevel(2);
   });
 
-  test('keeps its level for as long as any one node wants, unless a person raises it', async () => {
+  test('keeps its level for the longest wait of any node, unless an operator raises it', async () => {
     const cluster = await new Cluster().form(NEW, NEW, OLD);
     await cluster.restart(2, NEW, { raiseLevelAfterMs: Number.POSITIVE_INFINITY });
     await cluster.world.pass(8000);
@@ -162,7 +162,7 @@ describe.each<[string, StartOptions]>([
   ['a ring', { topology: 'chord', buckets: [{ ...EVENTUAL_BUCKET, name: 'default' }] }],
   ['a sharded store', { shards: shardsOn([0, 1], [2]), buckets: BUCKETS }],
 ])('%s', (_name, options) => {
-  test('raises its level when a person asks and all nodes speak it', async () => {
+  test('raises its level at the request of an operator if all nodes speak it', async () => {
     const cluster = await new Cluster(options).form(OLD, NEW, OLD);
     await cluster.world.run(cluster.node(0), ['SET', 'colour', 'blue']);
     await cluster.restart(0, NEW);

@@ -32,7 +32,7 @@ describe('a watcher', () => {
     expect([first.changes[0], ...second.changes].sort()).toEqual(['put a=1', 'put b=1', 'put c=1']);
   });
 
-  test('that begins at 0 gets the present state first', async () => {
+  test('that begins at 0 gets the current state first', async () => {
     const world = new NodeWorld('watch the present', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const keys = Array.from({ length: 300 }, (_, i) => `key:${i}`);

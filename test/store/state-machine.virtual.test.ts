@@ -102,7 +102,7 @@ function removedVersionsOf(machine: TestMachine, slots: readonly number[]): numb
 }
 
 describe('applying a log', () => {
-  test('gives equal replies, heads and digests with equal engines', () => {
+  test('gives equal replies, snapshot metadata and digests with equal engines', () => {
     fc.assert(
       fc.property(anyLog, (log) => {
         const one = new TestMachine({ keys: 'spread' });
@@ -429,7 +429,7 @@ describe('a snapshot', () => {
     );
   });
 
-  test('taken at one index brings head, keys and replies', () => {
+  test('taken at one index restores metadata, keys and replies', () => {
     fc.assert(
       fc.property(anyLog, (log) => {
         const at = log.length - 1;
@@ -443,7 +443,7 @@ describe('a snapshot', () => {
     );
   });
 
-  test('leaves sessions that began after its head to the log', () => {
+  test('leaves sessions that began after its metadata was taken to the log', () => {
     // The session's first commands are acknowledged by the time that one slot is copied, and still to come for another.
     const log = logOf(
       ['a', 'b', 'a', 'a', 'a'].map((key) => [{ client: 0, words: ['APPEND', key, 'x'] }]),
@@ -507,14 +507,14 @@ describe('a snapshot', () => {
     expect(leftover.keyCount()).toBe(0);
   });
 
-  test('keeps keys when a node recovers its own head', () => {
+  test('keeps keys when a node recovers its own metadata', () => {
     const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v');
     machine.machine.restoreMetadata(machine.machine.encodeMetadata());
     expect(plain(machine.run('GET', 'k'))).toBe('v');
   });
 
-  test('does not restore a cut or foreign head', () => {
+  test('does not restore truncated or foreign metadata', () => {
     const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v');
     const head = machine.machine.encodeMetadata();

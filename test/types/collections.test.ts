@@ -57,7 +57,7 @@ describe('a key', () => {
     ]);
   });
 
-  test('may have a string that looks like the head of a collection', () => {
+  test('may have a string that looks like collection metadata', () => {
     const store = new TestMachine();
     const head = encodeMetadata({ type: 'hash', id: Buffer.alloc(10), count: 1, details: Buffer.alloc(0) });
     for (const value of [head, head.subarray(0, 16), head.subarray(0, 15)]) {

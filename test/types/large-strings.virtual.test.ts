@@ -141,7 +141,7 @@ function randomCommand(random: SeededRandom): Word[] {
   return random.pick(makers)();
 }
 
-test('commands answer the same whether strings are whole or in pieces, and leave no piece behind', () => {
+test('commands answer the same whether strings are whole or in chunks, and leave no chunk behind', () => {
   const random = new SeededRandom('same');
   const [whole, chunked] = [new TestMachine(), new ChunkedMachine()];
   let mostChunks = 0;
@@ -159,7 +159,7 @@ test('commands answer the same whether strings are whole or in pieces, and leave
   expect(mostChunks).toBeGreaterThan(20);
 });
 
-test('no entry has more than a piece of a long value, and a transaction stores it in pieces too', () => {
+test('no entry has more than a chunk of a long value, and a transaction stores it in chunks too', () => {
   const machine = new ChunkedMachine();
   machine.run('SET', '{k}a', LONG);
   machine.run('quoin.exec', ...transaction(['SET', '{k}b', LONG]).slice(1));
@@ -175,7 +175,7 @@ test('a long value that was stored whole is read and changed as before', () => {
   expect(plain(machine.run('GET', '{k}a'))).toBe(`${LONG}!`);
 });
 
-test('a value that looks like a head of pieces is an ordinary string', () => {
+test('a value that looks like the metadata of a chunked string is an ordinary string', () => {
   const machine = new ChunkedMachine();
   machine.run('SET', '{k}a', LONG);
   const head = recordsOf(machine.machine, SLOT).find(({ bucketId }) => bucketId === 0)!.value;
@@ -201,7 +201,7 @@ test('a script that has come with long arguments is known by its hash afterwards
   expect(machine.run(String(name), key!, '', ...rest)).toBe(LONG.length);
 });
 
-test('times of day in a write in pieces follow the clock of the log', () => {
+test('times of day in a write in chunks follow the clock of the log', () => {
   const machine = new ChunkedMachine();
   machine.before = (request) => ({ ...request, ...translateTimes(request.definition, request.args, 5000) });
   machine.run('SET', '{k}a', LONG, 'PXAT', machine.nowMs + 1000);
@@ -209,7 +209,7 @@ test('times of day in a write in pieces follow the clock of the log', () => {
 });
 
 describe('a write that does not finish', () => {
-  test('is invisible, and its pieces are removed after a while', () => {
+  test('is invisible, and its chunks are removed after a while', () => {
     const machine = new ChunkedMachine();
     machine.before = (request) => (request.definition.name === 'quoin.with-pieces' ? undefined : request);
     machine.run('SET', '{k}a', LONG);
@@ -221,7 +221,7 @@ describe('a write that does not finish', () => {
     expect(machine.chunkCount).toBe(0);
   });
 
-  test('because a flush has removed its first pieces begins again, a few times', () => {
+  test('because a flush has removed its first chunks begins again, a few times', () => {
     const machine = new ChunkedMachine();
     let flushes = 1;
     machine.before = (request) => {

@@ -274,7 +274,7 @@ describe('Segments', () => {
     expect(log.group(6).recovered.hardState).toEqual({ term: 8, votedFor: 'n2' });
   });
 
-  it('stay while a group needs much of them', () => {
+  it('are kept while a group needs more of their bytes than may be relocated', () => {
     const harness = new LogHarness({ segmentBytes: 2048, relocationBytes: 100 });
     harness.log.append(5, [entry(1, 1, Buffer.alloc(500, 5))]);
     harness.commit();

@@ -160,7 +160,7 @@ describe('compare-and-set', () => {
     await expectProblem(await put({ 'if-none-match': '*' }), 412, 'CONDITION_FAILED');
   });
 
-  test('replaces only what is present', async () => {
+  test('replaces only a key that exists', async () => {
     await expectProblem(await put({ 'if-match': '*' }), 412, 'CONDITION_FAILED');
     await put({});
     expect((await put({ 'if-match': '*' })).status).toBe(204);

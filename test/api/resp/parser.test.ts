@@ -150,7 +150,7 @@ describe('request parser', () => {
     expect(parse([Buffer.from(text)]).failed).toBe(`ERR Protocol error: ${message}`);
   });
 
-  it('finds an endless line too long when it comes in small pieces', () => {
+  it('finds an endless line too long when it comes in small chunks', () => {
     const chunks = Array.from({ length: 70 }, () => Buffer.alloc(1024, 'a'));
     expect(parse(chunks).failed).toBe('ERR Protocol error: too big inline request');
   });

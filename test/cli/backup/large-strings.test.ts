@@ -42,7 +42,7 @@ function restored(isArchive: boolean, records: readonly BackupRecord[]): string[
   );
 }
 
-test('heads and pieces may come in any order, and pieces of an unfinished write are left out', () => {
+test('metadata and chunks may come in any order, and chunks of an unfinished write are left out', () => {
   const unfinished = [
     recordOf(toElementsBucketId(0), removalMarkerKey(collectionPrefix(SLOT, idOf(3))), bytes('')),
     chunk(3, 0, 'xxx'),
@@ -74,7 +74,7 @@ test('a large string is restored from an archive with its appends, renames and r
   expect(restored(true, [...first, ...appended, ...renamed, ...replaced])).toEqual(['{k}c=abcdefg']);
 });
 
-test('a string with a missing piece is refused', () => {
+test('a string with a missing chunk is refused', () => {
   expect(() => restored(false, [head('{k}a', 1, 5), chunk(1, 3, 'de')])).toThrow(
     expect.objectContaining({ code: 'BACKUP_DAMAGED' }),
   );

@@ -85,7 +85,7 @@ test('a shard needs its primary unless its members elect another one, and the re
   expect(reasons(shardOf(3, true, 'all'), 'n3')).toEqual(['bucket default would be read-only']);
 });
 
-test('the remaining nodes need room for writes, and one of them must answer clients', () => {
+test('the remaining nodes need free space for writes, and one of them must serve clients', () => {
   expect(reasons(withNode(clusterOf(3), 'n1', { disk: 'full' }), 'n2')).toContain(
     'bucket default would be read-only',
   );

@@ -287,7 +287,7 @@ test.each<[string, (tx: Transaction) => void, (tx: Transaction) => Promise<unkno
   expect(await bucket.has('k')).toBe(false);
 });
 
-test('has reports an outage instead of a result', async () => {
+test('tx.has rejects with the error of an outage instead of returning a result', async () => {
   const { bucket } = openBucket();
   vi.spyOn(bucket, 'getEntry').mockRejectedValue(OUTAGE);
   await expect(bucket.transaction((tx) => tx.has('k'))).rejects.toBe(OUTAGE);

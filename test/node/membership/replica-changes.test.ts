@@ -45,7 +45,7 @@ function joining(world: NodeWorld, first: readonly number[], options: StartOptio
 }
 
 describe('the replicas of an eventual bucket', () => {
-  test('become more and fewer by an update, and every read finds what was written meanwhile', async () => {
+  test('grow and shrink with an update of n, and every read finds what was written meanwhile', async () => {
     const world = new NodeWorld('update n', 3);
     const buckets = [SPREAD_BUCKET, { ...EVENTUAL_BUCKET, quorum: { n: 1 } }];
     const nodes = await world.startAll({ buckets });

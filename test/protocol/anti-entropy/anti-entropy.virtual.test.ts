@@ -98,7 +98,7 @@ describe('a comparison of two replicas', () => {
     expect(pair.node('n1').contents.read(B, key(2))?.expiresAtMs).toBe(DELETED_MS);
   });
 
-  it('tells keys of one token apart', () => {
+  it('distinguishes keys with the same key hash', () => {
     const seen = new Map<number, Buffer>();
     const random = seededRandom(5);
     let same: [Buffer, Buffer] | undefined;

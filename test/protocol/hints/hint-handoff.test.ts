@@ -98,7 +98,7 @@ describe('hints at rest', () => {
     expect(allOf(store, 'n2')).toEqual(['1/a=newer']);
   });
 
-  it('are paged in bounded pieces that together are all of them', () => {
+  it('are paged in bounded chunks that together are all of them', () => {
     const store = newStore();
     const keys = Array.from({ length: 100 }, (_, i) => ({ key: `key${i}`, value: 'x'.repeat(50) }));
     store.add('n2', batchOf(...keys));

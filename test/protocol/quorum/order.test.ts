@@ -19,7 +19,7 @@ function sentTo(bench: BenchCore, peer: string): string[] {
     });
 }
 
-describe('the requests of one turn', () => {
+describe('the requests of one loop iteration', () => {
   it('go as one message of writes and one of reads behind it, for different keys', () => {
     const bench = new BenchCore();
     for (const set of [THREE, ELSEWHERE]) {
@@ -45,7 +45,7 @@ describe('the requests of one turn', () => {
     }
   });
 
-  it('send the writes first also when there are more questions than one message holds', () => {
+  it('send the writes first also when there are more requests than one message holds', () => {
     const bench = new BenchCore();
     bench.write('a', '1', { replicas: ELSEWHERE });
     for (let i = 0; i <= LIMITS.maxCommandsPerEntry; i++) bench.read(`k${i}`, { replicas: ELSEWHERE, r: 3 });

@@ -133,7 +133,7 @@ describe('mutations of another coordinator', () => {
   );
 });
 
-describe('questions of another coordinator', () => {
+describe('requests of another coordinator', () => {
   it.each([
     ['nothing held here', 'absent', 0, { what: 'none' }],
     ['nothing held here, something there', 'absent', 4, { what: 'none' }],

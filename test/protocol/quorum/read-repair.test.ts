@@ -140,7 +140,7 @@ describe('read repair within r', () => {
     expect(bench.value('k')).toBe('old');
   });
 
-  it('sends the repairs of one turn to one peer in one batch', () => {
+  it('sends the repairs of one loop iteration to one peer in one batch', () => {
     const bench = new BenchCore();
     for (const key of ['a', 'b', 'c']) bench.holds(key, 'new', 9);
     const ends = ['a', 'b', 'c'].map((key) => bench.read(key, { replicas: THREE }));

@@ -133,7 +133,7 @@ describe('a read of several replicas', () => {
     expect(found(ends)).toBe('new');
   });
 
-  it('of one turn and one peer travel in one message', () => {
+  it('of one loop iteration and one peer travel in one message', () => {
     const bench = new BenchCore();
     bench.holds('a', '1', 5);
     const ends = ['a', 'b', 'c'].map((key) => bench.read(key, { replicas: THREE }));
@@ -143,7 +143,7 @@ describe('a read of several replicas', () => {
     expect(ends.map(found)).toEqual(['1', undefined, undefined]);
   });
 
-  it('follows the mutations of its turn', () => {
+  it('follows the mutations of its loop iteration', () => {
     const bench = new BenchCore();
     bench.read('a', { replicas: THREE });
     bench.write('b', 'v', { replicas: THREE });

@@ -288,7 +288,7 @@ describe('a write where this node is not a replica', () => {
   });
 });
 
-describe('writes of one turn', () => {
+describe('writes of one loop iteration', () => {
   it('to one set travel in one batch and end each with its own w', () => {
     const bench = new BenchCore();
     const one = bench.write('a', '1', { replicas: THREE, w: 1 });

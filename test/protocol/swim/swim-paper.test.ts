@@ -278,7 +278,7 @@ describe('SWIM 4.3: round-robin probing', () => {
     expect(new Set(rounds.map((round) => round.join())).size).toBeGreaterThan(1);
   });
 
-  test('gives a newcomer a place in the present round or the next', () => {
+  test('gives a newcomer a place in the current round or the next', () => {
     const node = new Single(OTHERS);
     node.advance(2 * periodMs, OTHERS);
     node.sent();

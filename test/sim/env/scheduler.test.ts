@@ -76,7 +76,7 @@ describe('a simulated clock', () => {
     expect(fired - start).toBeGreaterThanOrEqual(250 - 1e-6);
   });
 
-  it('runs what is deferred in one turn as one event, after the call', () => {
+  it('runs what is deferred in one loop iteration as one event, after the call', () => {
     const { scheduler, clock } = build();
     const seen: number[] = [];
     clock.defer(() => {
