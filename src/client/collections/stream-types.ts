@@ -15,7 +15,7 @@ export interface StreamEntry<Value = string> {
 }
 
 export interface AddOptions extends ChangeOptions {
-  /** Must be greater than all earlier ids. Default: the cluster's time. */
+  /** Must be greater than all earlier ids. Default: the wall clock's time at the node that receives the call. */
   readonly id?: string;
   /** Removes the oldest entries, so that no more than this many stay. */
   readonly maxLength?: number;
