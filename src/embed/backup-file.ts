@@ -10,6 +10,10 @@ import { syncDirectory } from '../env/real/platform/sync-directory.js';
 import { type BackupChunk, type BackupRecord, readBackup } from '../services/backup/format.js';
 import { followLinks, replaceFileWhenComplete, toFileError } from './replace-file.js';
 
+/** The largest copy and the latest one stay when another arrives. */
+const COPIES_PER_SIZE_CLASS = 3;
+const UNRELATED = "shares no record with the one that it replaces, which may be another store's and";
+
 /** Returns whether a file that could not be read may be a backup all the same, as one of another user or of a later release. */
 function mayBeRestorable(error: unknown): boolean {
   const { code }: NodeJS.ErrnoException = asError(error);
@@ -27,7 +31,25 @@ async function* readIntactChunks(
   }
 }
 
-const measureFile = (file: string): number => statSync(file, { throwIfNoEntry: false })?.size ?? -1;
+const toSizeClass = (sizeBytes: number): number => Math.floor(Math.log2(sizeBytes));
+
+/**
+ * Returns the name under which a file is kept. A store that rewrites all its keys causes a copy at each backup, so copies need a
+ * bound. It applies to each size class, so that the backups of a wrong or empty store push out only each other.
+ */
+function chooseKeptPath(path: string): string {
+  const sizeClass = toSizeClass(statSync(path).size);
+  const similar: { keptPath: string; size: number; ctimeMs: number }[] = [];
+  for (let number = 1; similar.length < COPIES_PER_SIZE_CLASS; number++) {
+    const keptPath = `${path}.kept-${number}`;
+    const found = statSync(keptPath, { throwIfNoEntry: false });
+    if (found === undefined) return keptPath;
+    if (toSizeClass(found.size) === sizeClass) similar.push({ ...found, keptPath });
+  }
+  // Linking or renaming sets `ctime`, so that tells when a file was kept.
+  const [, ...earlier] = similar.sort((one, other) => other.ctimeMs - one.ctimeMs);
+  return earlier.sort((one, other) => one.size - other.size)[0]!.keptPath;
+}
 
 /**
  * Protects the file that a new backup is about to replace. The backup may be of the wrong store, or of one that has started without
@@ -36,8 +58,7 @@ const measureFile = (file: string): number => statSync(file, { throwIfNoEntry: f
  * A backup does not name its store. But no two stores give a key the same version, so a record that both files have proves that
  * the new one continues the old one. If the store has kept any record of a bucket since then, it is the bucket's oldest one.
  *
- * Invariant: a file with keys is replaced without a copy only after that proof. There are at most two copies, because a store that
- * rewrites all its keys between two backups never gives it.
+ * Invariant: a file with keys is replaced without a copy only after that proof, and only by a backup of all its buckets with keys.
  */
 export class ReplacedBackup {
   readonly #file: string;
@@ -45,6 +66,7 @@ export class ReplacedBackup {
   readonly #oldest = new Map<number, Pick<BackupRecord, 'key' | 'version'>>();
   /** The buckets with an unfinished restore, by the id of its backup. */
   readonly #restoring = new Map<string, string>();
+  #bucketNames = new Set<string>();
   #atMs = 0;
 
   constructor(file: string) {
@@ -53,7 +75,10 @@ export class ReplacedBackup {
 
   /** Takes each chunk of the new backup. */
   observe(chunk: BackupChunk): void {
-    if (chunk.kind === 'head') this.#atMs = chunk.metadata.atMs;
+    if (chunk.kind === 'head') {
+      this.#atMs = chunk.metadata.atMs;
+      this.#bucketNames = new Set(chunk.metadata.buckets.map(({ name }) => name));
+    }
     if (chunk.kind === 'end')
       for (const { name, backupId } of chunk.end.unverified ?? [])
         if (backupId !== undefined) this.#restoring.set(backupId, name);
@@ -68,32 +93,48 @@ export class ReplacedBackup {
    * an unfinished restore.
    */
   async prepareReplacement(signal: AbortSignal): Promise<string | undefined> {
-    if (await this.#isDispensable(signal)) return undefined;
+    const reason = await this.#findReasonToKeep(signal);
+    if (reason === undefined) return undefined;
     const path = await followLinks(this.#file);
-    const [first, second] = [`${path}.kept-1`, `${path}.kept-2`];
-    // The smaller copy gives way, so that a store which starts empty each day does not push the real one out.
-    const kept = measureFile(first) <= measureFile(second) ? first : second;
+    const kept = chooseKeptPath(path);
     await retryWhileBusyInBackground(() => rm(kept, { force: true }));
     // A link needs no space, and keeps the file's time. Some file systems have none, and Linux allows none to a file of another user.
     await link(path, kept).catch(() => retryWhileBusyInBackground(() => rename(path, kept)));
     await syncDirectory(dirname(path));
-    return `the backup shares no record with the one that it replaces, which may be another store's and is kept as ${kept}`;
+    return `the backup ${reason} is kept as ${kept}`;
   }
 
-  async #isDispensable(signal: AbortSignal): Promise<boolean> {
+  async #findReasonToKeep(signal: AbortSignal): Promise<string | undefined> {
     let hasKeys = false;
+    let isContinued = false;
+    let omitted = new Map<number, string>();
     for await (const chunk of readIntactChunks(this.#file)) {
       signal.throwIfAborted();
-      if (chunk.kind === 'unreadable') return false;
-      if (chunk.kind === 'head') this.#checkNotRestoring(chunk.metadata.id);
-      if (chunk.kind !== 'records') continue;
-      for (const { bucketId, key, version, expiresAtMs } of chunk.records) {
-        const oldest = this.#oldest.get(bucketId);
-        if (oldest?.version === version && oldest.key.equals(key)) return true;
-        if (!isElementsBucket(bucketId)) hasKeys ||= expiresAtMs === 0 || expiresAtMs > this.#atMs;
+      if (chunk.kind === 'unreadable') return UNRELATED;
+      if (chunk.kind === 'head') {
+        this.#checkNotRestoring(chunk.metadata.id);
+        const buckets = chunk.metadata.buckets.filter(({ name }) => !this.#bucketNames.has(name));
+        omitted = new Map(buckets.map(({ id, name }) => [id, name]));
       }
+      if (chunk.kind !== 'records') continue;
+      const keys = chunk.records.filter((record) => this.#isLiveKey(record));
+      const lost = keys.find(({ bucketId }) => omitted.has(bucketId));
+      if (lost !== undefined)
+        return `lacks bucket '${omitted.get(lost.bucketId)}' of the one that it replaces, which`;
+      hasKeys ||= keys.length > 0;
+      isContinued ||= chunk.records.some((record) => this.#isShared(record));
+      if (isContinued && omitted.size === 0) break;
     }
-    return !hasKeys;
+    return hasKeys && !isContinued ? UNRELATED : undefined;
+  }
+
+  #isLiveKey({ bucketId, expiresAtMs }: BackupRecord): boolean {
+    return !isElementsBucket(bucketId) && (expiresAtMs === 0 || expiresAtMs > this.#atMs);
+  }
+
+  #isShared({ bucketId, key, version }: BackupRecord): boolean {
+    const oldest = this.#oldest.get(bucketId);
+    return oldest?.version === version && oldest.key.equals(key);
   }
 
   #checkNotRestoring(backupId: string): void {

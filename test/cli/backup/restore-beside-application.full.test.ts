@@ -1,6 +1,6 @@
 /** `quoin restore` against three nodes, while an application uses a table and a queue. */
-import { createReadStream, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { createReadStream, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { RESTORE_FENCE_KEY, RESTORE_MARK_KEY } from '../../../src/base/restore-mark.js';
@@ -127,16 +127,46 @@ test('a backup keeps the file that it replaces, unless it continues it', async (
   const whole = readFileSync(file);
   writeFileSync(`${file}.own`, whole);
   // Each reset stands for a store that has started without its volume, and in which the application writes the same keys.
-  for (const copy of [1, 2, 2]) {
+  for (const copy of [1, 2, 3]) {
     await cluster.reset();
     await declare(cluster.bucket()).users.set({ id: 1, mail: 'changed' });
     expect((await run(['backup', file])).err).toContain(`${file}.kept-${copy}`);
   }
   await cluster.reset();
-  expect((await run(['backup', file])).err).toContain(`${file}.kept-2`);
+  expect((await run(['backup', file])).err).toContain(`${file}.kept-`);
   expect(await run(['backup', file])).toMatchObject({ code: 0, err: '' });
   await writeBackupFile(() => createReadStream(file), `${file}.own`, new AbortController().signal);
   for (const path of [file, `${file}.own`]) expect(readFileSync(`${path}.kept-1`)).toEqual(whole);
+});
+
+test('a backup of some buckets keeps the file that has keys of another one', async () => {
+  expect(await run(['backup', file, '--bucket', 'default'])).toMatchObject({ code: 0, err: '' });
+  await cluster.bucket('later').set('key', 'value');
+  expect(await run(['backup', file])).toMatchObject({ code: 0, err: '' });
+  const whole = readFileSync(file);
+  expect((await run(['backup', file, '--bucket', 'default'])).err).toContain("lacks bucket 'later'");
+  expect(await run(['backup', file, '--bucket', 'default'])).toMatchObject({ code: 0, err: '' });
+  expect(readFileSync(`${file}.kept-1`)).toEqual(whole);
+});
+
+test.each([
+  ['smaller backups', [3000, 3000, 3000, 3000, 3000, 3000], 6],
+  ['larger backups', [80_000, 80_000, 80_000, 80_000, 80_000, 80_000], 6],
+  ['two backups of its size', [21_000, 21_000], 3],
+])('a kept backup beside older copies outlasts %s, whose copies are bounded', async (_, sizes, copies) => {
+  const backUpNewStore = async (sizeBytes: number): Promise<Buffer> => {
+    await cluster.reset();
+    await cluster.bucket().set('key', Buffer.alloc(sizeBytes));
+    expect((await run(['backup', file])).code).toBe(0);
+    return readFileSync(file);
+  };
+  file = join(createTestDirectory(), 'shop.quoin');
+  for (const sizeBytes of [25_000, 24_000, 23_000]) await backUpNewStore(sizeBytes);
+  const real = await backUpNewStore(20_000);
+  for (const sizeBytes of sizes) await backUpNewStore(sizeBytes);
+  const kept = readdirSync(dirname(file)).filter((name) => name.includes('.kept-'));
+  expect(kept.some((name) => readFileSync(join(dirname(file), name)).equals(real))).toBe(true);
+  expect(kept).toHaveLength(copies);
 });
 
 test('a kept file stays on its volume, takes no new space, and is not newer than its successor', async () => {
