@@ -92,6 +92,11 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     this.state.waitsForMajority = waits;
   }
 
+  get hasReserveVoter(): boolean {
+    const { state } = this;
+    return state.configurations.latest.voters.some((voter) => state.isReserve(voter));
+  }
+
   setReflectedIndex(index: number): void {
     const { state } = this;
     state.reflectedIndex = index;

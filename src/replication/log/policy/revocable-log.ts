@@ -111,6 +111,6 @@ export interface ImportedCopies {
   /** Called before an entry is applied. */
   note(index: number, isImport: boolean): void;
   onStateDiscarded(): void;
-  /** Makes a leader wait for a majority while a member may lack imported slots, and ends that wait. */
+  /** Makes a leader wait for a majority while a member is a log replica or may lack imported slots, and ends that wait. */
   protect(): void;
 }

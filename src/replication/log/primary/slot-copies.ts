@@ -3,8 +3,9 @@
  *
  * A primary commits entries before a majority has them. If it is deposed, it replaces its state with that of the next primary.
  * When that one lacks imported slots, the group loses a copy of them, and with two such failovers it would lose the last.
+ * A log replica never has any slot, and cannot replace a diverged state, so a group with one is always at that risk.
  *
- * Invariant: until every member has reported the imported slots, the primary commits only what a majority has.
+ * Invariant: beside a log replica, and until every member has reported the imported slots, the primary commits only what a majority has.
  */
 import type { NodeId, PrimaryLog } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
@@ -37,7 +38,8 @@ export class SlotCopies implements ImportedCopies {
   /** A member that waits for the state may be needed for the majority, so the primary does not wait for that majority then. */
   protect(): void {
     const { leading, isStateAwaited } = this.#replica;
-    this.#log.waitsForMajority = leading && !isStateAwaited && this.areIncomplete;
+    this.#log.waitsForMajority =
+      leading && !isStateAwaited && (this.#log.hasReserveVoter || this.areIncomplete);
   }
 
   /** Whether a member may lack imported slots. */
