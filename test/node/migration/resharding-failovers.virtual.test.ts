@@ -6,6 +6,7 @@ import { computeSlot } from '../../../src/base/slots.js';
 import type { Node } from '../../../src/node/node.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { Appointment } from '../../../src/protocol/primary/appointment.js';
+import { MigratedSlots } from '../../../src/replication/log/migration/migrated-slots.js';
 import { MigrationOrder } from '../../../src/replication/log/migration/migration-order.js';
 import { SlotMigrator } from '../../../src/replication/log/migration/slot-migrator.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
@@ -358,3 +359,72 @@ test.each(
     expect(countFilesWithWrite(replica)).toBe(1);
   },
 );
+
+test.each(
+  variants(
+    [
+      ['all', false],
+      ['half', true],
+    ] as const,
+    1,
+  ),
+)(
+  'a successor that has missed %s of a doubling, and the next halving, serves the values that have come back',
+  async (_, seesFirstBatch) => {
+    undos.push(changeLimits({ maxMigratingSlots: 2048 }));
+    const world = new NodeWorld('missed round trip', 3);
+    const one = { shards: shardsOn([PRIMARY, REPLICA]), buckets: BUCKETS };
+    const two = { shards: shardsOn([PRIMARY, REPLICA], [2]), buckets: BUCKETS };
+    const primary = await world.start(PRIMARY, one);
+    const replica = await world.start(REPLICA, one);
+    await world.until('they serve', () => primary.status.ready() && replica.status.ready());
+    const key = findKey(16_000);
+    expect(await world.run(primary, ['SET', key, '1'])).toBe('+OK');
+    await world.settled(primary.admin.shards.reshard(two.shards));
+    await world.pass(1500);
+    if (!seesFirstBatch) stopReplication();
+    const added = await world.start(2, two);
+    await world.until('a slot has left', () => primary.status.map()!.slotOwners.includes(2));
+    world.crash(REPLICA, 'keep');
+    if (!seesFirstBatch) undos.pop()!();
+    await world.until('all have left', () => primary.status.map()!.moves === undefined);
+    expect(await world.run(primary, ['INCR', key])).toBe(2);
+    await world.settled(primary.admin.shards.reshard(one.shards));
+    await world.until('all are back', () => primary.status.map()!.moves === undefined);
+    await world.until('the source knows', () => added.status.map()!.moves === undefined);
+    world.crash(PRIMARY, 'keep');
+    const successor = await world.start(REPLICA, two);
+    await world.pass(2000);
+    const replies = [world.submit(successor, ['GET', key]), world.submit(successor, ['INCRBY', key, '0'])];
+    await world.settled(successor.admin.failovers.order(1));
+    await world.until('both are answered', () => replies.flat().length === 2);
+    expect(await world.run(successor, ['INCR', key])).toBe(3);
+    expect(replies.flat().map((reply) => String(plain(reply)))).not.toContain('1');
+    await world.start(PRIMARY, two);
+    await world.until('the halving ends', () => successor.status.map()!.groups.length === 1, 15_000);
+    expect(await world.run(successor, ['GET', key])).toBe('3');
+  },
+);
+
+test('a shard that has begun again during a halving keeps its newer values', async () => {
+  undos.push(changeLimits({ maxMigratingSlots: 4096 }));
+  undos.push(patchMethod(MigratedSlots.prototype, 'requestConfirmation', () => () => []));
+  const world = new NodeWorld('emptied during a halving', 2);
+  const options = { shards: shardsOn([0], [1]), buckets: BUCKETS };
+  const [, source] = await world.startAll(options);
+  const key = findKey(8192);
+  expect(await world.run(source!, ['SET', key, 'before'])).toBe('+OK');
+  await world.settled(source!.admin.shards.reshard(options.shards.slice(0, 1)));
+  await world.until('all slots have moved', () => source!.status.map()!.moves === undefined);
+  world.crash(0);
+  world.machines[0]!.disk.wipe();
+  world.contents[0]!.wipe();
+  const emptied = await world.start(0, options);
+  await world.pass(2000);
+  await world.settled(source!.admin.nodes.admit('shard0', true));
+  await world.until('it serves', () => emptied.status.ready());
+  expect(await world.run(emptied, ['SET', key, 'after'])).toBe('+OK');
+  undos.pop()!();
+  await world.pass(2000);
+  expect(await world.run(emptied, ['GET', key])).toBe('after');
+});

@@ -80,3 +80,23 @@ test('a slot that the log still owns is attributed to the migration that moved i
   table.freeze(overlooked);
   expect(given.overlooked(mapOf(4))).toEqual([]);
 });
+
+test('a slot that has left and returned unseen is frozen, and comes again once it is forgotten', () => {
+  const halving = { ...mapOf(2), shardCounts: [2, 1], slotOwners: mapOf(1).slotOwners };
+  const [left, returned] = [
+    { slot: SLOT, move: 2 },
+    { slot: SLOT, move: 3 },
+  ];
+  const { given, table } = new Fixture(1);
+  // Nothing shows yet that the log is older than the halving.
+  expect(given.overlooked(halving)).toEqual([]);
+  table.freeze([{ slot: SLOT + 1, move: 2 }]);
+  expect(given.overlooked(halving)).toHaveLength(SLOT_COUNT / 2 - 1);
+  table.freeze(given.overlooked(halving));
+  const source = new Fixture(2);
+  source.given.requestConfirmation(halving, [returned]);
+  const { body } = source.sent[0] as { readonly body: Buffer };
+  expect(given.handleConfirmationRequest(halving, 'n1', body).lost).toEqual([]);
+  table.forget(given.requestConfirmation(halving, [left]));
+  expect(given.handleConfirmationRequest(halving, 'n1', body).lost).toEqual([{ ...returned, from: 2 }]);
+});

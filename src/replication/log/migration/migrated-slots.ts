@@ -13,9 +13,9 @@
 import { ByteReader, ByteWriter } from '../../../base/encoding/bytes.js';
 import { getLevel } from '../../../base/levels.js';
 import { KEPT_MOVES_LEVEL } from '../../../cluster/kept-moves.js';
-import { type ClusterMap, getShardCounts, hasManualFailover } from '../../../cluster/map.js';
+import { type ClusterMap, getFounders, getShardCounts, hasManualFailover } from '../../../cluster/map.js';
 import { MESSAGE } from '../../../peers/frame.js';
-import { listShardMoves, type ShardMove } from '../../../placement/modulo.js';
+import { computeShard, listShardMoves, movementTo, type ShardMove } from '../../../placement/modulo.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { readMigratingSlots, writeMigratingSlots } from '../../../store/slots/slot-entries.js';
 import type { MigratingSlot, SlotTable } from '../../../store/slots/slot-table.js';
@@ -45,6 +45,11 @@ function findLatestMigration(
   return moves.find((move) => map.groups[move[end]]?.id === group)?.movement;
 }
 
+/** Returns whether the slot is one of a shard that is being removed. That shard stays until all members of the target have the slot. */
+export function isOfLeavingShard({ groups, shardCounts }: ClusterMap, slot: number): boolean {
+  return computeShard(slot, groups.length) >= (shardCounts?.at(-1) ?? groups.length);
+}
+
 /** Returns whether the group's next primary may lack a freeze that the current one has announced, and serve the slots again. */
 export function mayLoseFreeze(map: ClusterMap | undefined, group: number): boolean {
   const source = map?.groups.find(({ id }) => id === group);
@@ -66,15 +71,36 @@ export class MigratedSlots {
 
   /**
    * Returns the slots that belong to this group according to its log, but to another group according to the map. An earlier
-   * primary, which was lost, has migrated them away.
+   * primary, which was lost, has migrated them away. That includes the slots that it has since taken back from a leaving shard:
+   * their records here are outdated, and once they are frozen they count as lost and come again.
    */
   overlooked(map: ClusterMap): MigratingSlot[] {
     const { group, table } = this.#options;
+    const mayHaveReturned = this.#predatesHalving(map);
     return table.ownedHere().flatMap((slot) => {
-      if (map.slotOwners[slot] === group) return [];
+      if (map.slotOwners[slot] === group && !(mayHaveReturned && isOfLeavingShard(map, slot))) return [];
       const move = findLatestMigration(map, slot, 'from', group);
       return move === undefined || move <= table.getLatestMigration(slot) ? [] : [{ slot, move }];
     });
+  }
+
+  /**
+   * Returns whether slots are coming back to this group, and its log is known to be older than that plan. A shard that has begun
+   * again without its disks also owns slots that its log has never imported, but its records are the newer ones.
+   */
+  #predatesHalving(map: ClusterMap): boolean {
+    const { group, table } = this.#options;
+    const counts = getShardCounts(map);
+    const remaining = map.groups.slice(0, counts.at(-1));
+    const shard = remaining.find(({ id }) => id === group);
+    if (shard === undefined || remaining.length === map.groups.length) return false;
+    // Beginning again counts as a renewal of every member, and clears `forgot`.
+    const hasFirstLog = map.nodes.some(
+      ({ id, renewals = 0, forgot }) => getFounders(shard).includes(id) && renewals === (forgot ? 1 : 0),
+    );
+    const halving = movementTo(counts);
+    const isEarlier = (move: number): boolean => move > 0 && move < halving;
+    return hasFirstLog || map.slotOwners.some((_, slot) => isEarlier(table.getLatestMigration(slot)));
   }
 
   /**
@@ -121,6 +147,8 @@ export class MigratedSlots {
     }
     const lost = slots
       .filter((moved) => map.slotOwners[moved.slot] === group && table.mayImport(moved))
+      // A fetch would overwrite frozen records, which may have to be set aside before they are forgotten.
+      .filter(({ slot }) => !table.isLeaving({ slot, move: table.getLatestMigration(slot) }))
       .map((moved) => ({ ...moved, from: source }));
     const isKept = new Set(kept);
     const unconfirmed = slots.filter(

@@ -22,7 +22,7 @@ import { encodeFreeze } from '../../../store/slots/slot-entries.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 import type { PendingRequest } from '../replica/pending.js';
 import type { SlotReplica } from '../transfer/slot-replica.js';
-import type { MigratedSlots } from './migrated-slots.js';
+import { isOfLeavingShard, type MigratedSlots } from './migrated-slots.js';
 import { toSlots } from './migration-ranges.js';
 import type { SlotWitnesses } from './slot-witnesses.js';
 
@@ -96,8 +96,10 @@ export class OfferFence {
     if (key === undefined) return slotsTag !== undefined && this.#awaited.length > 0;
     const bucket = host.known.bucketsByReplication(host.protocol.replication).get(bucketId);
     const slot = getKeyMapping(bucket ?? { id: bucketId }).computeSlot(key);
-    const hasLeft = host.slots.map()?.slotOwners[slot] !== group;
-    return hasLeft || this.#awaited.some(({ first, last }) => first <= slot && slot <= last);
+    const map = host.slots.map();
+    if (map?.slotOwners[slot] !== group) return true;
+    const hasReturned = this.#awaited.length === 0 && isOfLeavingShard(map, slot);
+    return hasReturned || this.#awaited.some(({ first, last }) => first <= slot && slot <= last);
   }
 
   /** Repeats the requests. Returns whether the fence is complete, so that no request needs to be held any more. */
