@@ -2,12 +2,19 @@
 import { expect, test } from 'vitest';
 import { NodeWorld } from '../../support/nodes/nodes.js';
 
-test.each([0, 1])(
+test.each([0, 1] as const)(
   'with acks %i, a primary that was cut off during a write serves again when its successor dies',
   async (acks) => {
     const world = new NodeWorld('primary with a log replica', 3);
     const buckets = [
-      { name: 'default', replication: 'primary', engine: 'lmdb', ttlMs: 0, keys: 'together', acks },
+      {
+        name: 'default',
+        replication: 'primary',
+        engine: 'lmdb',
+        ttlMs: 0,
+        keys: 'together',
+        primary: { acks },
+      },
     ] as const;
     const nodes = [await world.start(0, { buckets }), await world.start(1, { buckets })];
     await world.start(2, { buckets, roles: ['log'] });
