@@ -246,6 +246,7 @@ class Restore {
       mark: moment === 0 ? metadata.id : `${metadata.id}/${moment}`,
       replaces,
       keys: this.#keys,
+      readBackup: this.#keys === undefined ? undefined : () => readBackupChunks(this.#part, this.#io),
       emptyDatabases,
       warn,
     });

@@ -9,8 +9,10 @@ import { asList, asObject, type JsonObject } from '../../base/encoding/json-valu
 import { invariant, QuoinError } from '../../base/errors.js';
 import { slotPrefix, toElementsBucketId } from '../../base/key-mapping.js';
 import { NEVER_EXPIRES_AT_MS, RESTORE_FENCE_KEY, RESTORE_MARK_KEY } from '../../base/restore-mark.js';
+import { formatKey } from '../../engine/repair/damage.js';
 import { type CollectionId, collectionPrefix, removalMarkerKey } from '../../keyspace/element-keys.js';
 import { type BucketDescription, FIRST_BUILT_IN_ID } from '../../keyspace/types.js';
+import type { BackupChunk } from '../../services/backup/format.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import { describeChangedNumber, type NamedBucket, planDatabases } from './databases.js';
@@ -18,6 +20,7 @@ import { RestoreFence, readRestoreKey } from './fence.js';
 import { findPolicyDifferences, toNewBucket } from './policies.js';
 import type { RestoreCommands } from './record-writer.js';
 import { retryWhileSlow } from './slow-cluster.js';
+import { findStrayKey } from './stray-keys.js';
 
 export interface Target {
   /** The source bucket, as described in the backup. */
@@ -103,6 +106,8 @@ export interface TargetsOptions {
   readonly replaces: boolean;
   /** Number of keys in the backup by bucket id, if they were counted. */
   readonly keys: ReadonlyMap<number, number> | undefined;
+  /** Reads the backup once more. Undefined for a pipe. */
+  readonly readBackup: (() => AsyncIterable<BackupChunk>) | undefined;
   /** Numbered databases of the backup without keys. They are created if their numbers are free. */
   readonly emptyDatabases: readonly NamedBucket[];
   readonly warn: (text: string) => void;
@@ -180,14 +185,26 @@ export class RestoreTargets {
     return bucket.name === name ? this.#options.mark : `${this.#options.mark}:${bucket.id}`;
   }
 
+  /** Rejects if the interrupted restore can only be finished by a flush that the operator has not asked for. */
   async #canResume(named: NamedBucket, found: JsonObject): Promise<boolean> {
-    const { commands, replaces } = this.#options;
+    const { commands, replaces, readBackup } = this.#options;
     const { name } = named;
     const mark = this.#formatMark(named);
     const bucket = commands.in(name);
     if ((await readRestoreMarker(bucket))[0] !== mark) return false;
+    if (!needsFence(found)) return true;
     // A mark without its fence comes from an earlier release, and tables or queues may have been written since.
-    return !replaces || !needsFence(found) || (await new RestoreFence(bucket, name, mark).isWriting());
+    if (replaces && !(await new RestoreFence(bucket, name, mark).isWriting())) return false;
+    const stray = await findStrayKey(bucket, named.bucket.id, readBackup?.());
+    if (stray === undefined) return true;
+    if (replaces) return false;
+    const reason =
+      readBackup === undefined
+        ? 'its tables and queues can be compared only with a file, not with a pipe'
+        : `its tables or queues have keys that the backup lacks, such as ${formatKey(stray)}`;
+    throw new QuoinError('BUCKET_NOT_EMPTY', `the restore into bucket '${name}' was not resumed: ${reason}`, {
+      remedy: `If it has been in use since, first run 'quoin backup NEW-FILE --bucket ${name}'. Then add --replace to flush it and begin again.`,
+    });
   }
 
   needsOpening(bucketId: number): boolean {

@@ -282,6 +282,25 @@ test('a restore that an earlier release has finished is not resumed over the row
   expect(await users.check()).toMatchObject({ rows: 3, duplicates: 0, missing: 0 });
 });
 
+test.each(['stands', 'is missing'])(
+  'a rerun does not merge the backup with rows that an earlier release has accepted, if the fence %s',
+  async (state) => {
+    const { bucket, users } = declare(cluster.bucket());
+    await interrupt();
+    // Release 0.8 ignores the fence, and sets none itself.
+    const fence = await bucket.get(RESTORE_FENCE_KEY);
+    await bucket.delete(RESTORE_FENCE_KEY);
+    await users.delete(1);
+    await users.insert({ id: 4, mail: 'm1' });
+    if (state === 'stands') await bucket.set(RESTORE_FENCE_KEY, fence!);
+    for (const input of [file, '-'])
+      expectFailure(await run(['restore', input], readFileSync(file)), 1, 'BUCKET_NOT_EMPTY');
+    expect([await users.get(1), await users.get(4)]).toEqual([undefined, { id: 4, mail: 'm1' }]);
+    expect((await run(['restore', file, '--replace'])).code).toBe(0);
+    expect(await users.check()).toMatchObject({ rows: 3, duplicates: 0, missing: 0 });
+  },
+);
+
 test('a pipe replaces the buckets that have keys in the backup or are named, and no others', async () => {
   const [later, streams] = [cluster.bucket('later'), cluster.bucket('streams')];
   await streams.stream('staged').add({ field: 'value' });

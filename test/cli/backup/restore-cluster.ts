@@ -125,6 +125,7 @@ class ClusterCommands extends Commands {
     if (words[0] === 'TIME')
       return Promise.resolve([Math.floor(nowMs / 1000), (nowMs % 1000) * 1000].map(bytes));
     const reply = this.#run(words);
+    if (words[0] === 'SCAN') return Promise.resolve(reply as RespValue);
     return Promise.resolve(typeof reply === 'number' || Buffer.isBuffer(reply) ? reply : null);
   }
 
