@@ -177,6 +177,11 @@ describe('a single node', () => {
       });
       expect(Math.abs(Date.parse(recovery.report.lastEntryAt!) - world.wallMs)).toBeLessThan(DOWNTIME_MS);
       await world.settled(recovery.run());
+      // Release 0.8 ignores a file that names neither the last start nor the next one.
+      const { line } = new Starts({ ...env, directory: '/data', mayBeMissing: false });
+      expect(JSON.parse(env.disk.read('/data/clock.json').toString())).toMatchObject({
+        start: line.number + 1,
+      });
       world.crash(0);
     }
     await world.reboot();

@@ -114,6 +114,11 @@ export class ClockFile {
   }
 }
 
+/** Passes the file on to the first start after a recovery. Release 0.8 would otherwise ignore it, and expire keys early. */
+export function renewClockFile(options: ClockFileOptions): void {
+  void new ClockFile(options);
+}
+
 /** Returns how far the wall clock was ahead of the data's time when the node stopped. It changes no file. */
 export function readClockLeadMs(options: ClockFileOptions): number {
   const stored = options.disk.exists(`${options.directory}/${FILE}`)

@@ -34,7 +34,7 @@ import { writeEndMarker } from '../../../wal/end-marker.js';
 import { ownerTag } from '../../../wal/format.js';
 import { rebuildLog } from '../../../wal/rebuild.js';
 import { Salvage } from '../../../wal/salvage.js';
-import { readClockLeadMs } from '../clock-file.js';
+import { type ClockFileOptions, readClockLeadMs, renewClockFile } from '../clock-file.js';
 import { openIdentity, openLevel, readIncarnation, readOwner } from '../identity.js';
 import { Starts } from '../starts.js';
 import { LogReplay, type LogReplayOptions } from './log-replay.js';
@@ -114,10 +114,10 @@ export class ClusterRecovery {
     throw new QuoinError('DIRECTORY_DAMAGED', `${path} cannot be read`, { remedy: MARKER_REMEDY });
   }
 
-  #readClockLeadMs(): number {
+  get #clockFileOptions(): ClockFileOptions {
     const { env, directory } = this.#options;
     const start = this.#starts.line.number + 1;
-    return readClockLeadMs({ disk: env.disk, logger: SILENT_LOGGER, directory, start });
+    return { disk: env.disk, logger: SILENT_LOGGER, directory, start };
   }
 
   #openLogs(readNote: ReadNote): StoredLogs {
@@ -142,7 +142,10 @@ export class ClusterRecovery {
       formerMembers: map.nodes.map(({ id }) => id).filter((id) => id !== self.id),
       wasShard: map.groups.some(({ name }) => name !== undefined),
       wasRing: map.history !== undefined,
-      lastEntryAt: lastEntryMs === 0 ? null : new Date(lastEntryMs + this.#readClockLeadMs()).toISOString(),
+      lastEntryAt:
+        lastEntryMs === 0
+          ? null
+          : new Date(lastEntryMs + readClockLeadMs(this.#clockFileOptions)).toISOString(),
       buckets,
       warnings: [...this.#listWarnings(logs), ...listAlternatives(map, self)],
     };
@@ -298,6 +301,7 @@ export class ClusterRecovery {
     writeEndMarker(disk, `${directory}/log.end`, end, false);
     new KnownMap(disk, directory).replaceStored(map);
     this.#starts.beginNewCluster();
+    renewClockFile(this.#clockFileOptions);
     for (const name of ['history', 'spool']) disk.removeDirectory(`${directory}/${name}`);
     disk.syncDirectory(directory);
     disk.remove(this.#markerPath);
