@@ -131,7 +131,7 @@ export abstract class Replica<Read>
     this.#takeover = new DeferredTakeover(
       host.env.clock,
       host.timing.heartbeatIntervalMs,
-      () => this.#isApplying && this.appliedIndex < this.core.status().commitIndex,
+      () => this.#isApplying && this.appliedIndex < this.#settledIndex,
     );
     this.core = host.protocol.createCore({
       ...options,
@@ -401,6 +401,12 @@ export abstract class Replica<Read>
   /** A member that waits for its state or for imported slots does not count as lagging, because other rules say when it leads. */
   get #isApplying(): boolean {
     return this.state.rules.mayApply && !this.isStalled;
+  }
+
+  /** An import after this index waits for a leader's own entry, which a log replica of a `primary` log never appends. */
+  get #settledIndex(): number {
+    const { commitIndex } = this.core.status();
+    return Math.min(commitIndex, this.core.primary?.settledIndex ?? commitIndex);
   }
 
   /** Whether the log has been waiting for data that is not in its entries. */
