@@ -227,7 +227,9 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     if (advice !== undefined)
       return { group: group.id, replication, text: 'cannot continue the log', advice };
     if (!getVoters(group).includes(this.#host.self)) return undefined;
-    const shortfall = replica?.isVoter === true ? replica.shortfall : undefined;
+    // A voter that has lost its state may not know that it is one.
+    const mayBeVoter = replica !== undefined && (replica.isVoter || replica.memberLookup.areMembersUnknown);
+    const shortfall = mayBeVoter ? replica.shortfall : undefined;
     if (shortfall !== undefined)
       return { group: group.id, replication, text: shortfall, advice: replica?.advice, isCovered: false };
     const text = this.#vacancy(map, group);

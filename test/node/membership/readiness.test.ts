@@ -1,6 +1,7 @@
 /** What a node reports about its readiness, leaders and log when its cluster is degraded. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { addressOfNode } from '../../../sim/env/addresses.js';
+import { changeLimits } from '../../../sim/limits.js';
 import type { Node } from '../../../src/node/node.js';
 import { effort } from '../../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
@@ -113,6 +114,22 @@ describe('a node that was away, in a cluster with buckets of every replication',
     const third = await world.start(2, options);
     expect(third.status.ready()).toBe(false);
     await expectSafe(world, nodes, third);
+  });
+
+  test('and has lost its store, but not its log, is not ready before it has the keys again', async () => {
+    const world = new NodeWorld('lost store', 3);
+    const [first] = await world.startAll();
+    onTestFinished(changeLimits({ retainedLogEntries: 0 }));
+    for (let round = 0; round < 4; round++) {
+      await world.run(first!, ['SET', 'key', 'value']);
+      await world.pass(1500);
+    }
+    world.crash(2);
+    world.contents[2]!.wipe();
+    const third = await world.start(2);
+    await world.until('it is ready', () => third.status.ready());
+    for (const { group, local } of third.status.groupStatus())
+      expect(local?.voters, `group ${group}`).toContain('n3');
   });
 
   test('and was cut off is ready once another may stop', async () => {

@@ -96,9 +96,14 @@ export class MemberLookup {
 
   /** Whether this member has lost the list of members together with its state (`lostState` in `replication/log/replica/recovery.ts`). */
   get hasLostMembers(): boolean {
-    const { core, stateMissing, member } = this.#replica;
+    return this.#replica.stateMissing && this.areMembersUnknown;
+  }
+
+  /** The list stays unknown until the snapshot that brings it is durable. */
+  get areMembersUnknown(): boolean {
+    const { core, member } = this.#replica;
     const { voters, learners } = core.status().configuration;
-    return stateMissing && voters.length === 0 && learners.includes(member);
+    return voters.length === 0 && learners.includes(member);
   }
 
   /** The last entry of the dropped part of the log. */
