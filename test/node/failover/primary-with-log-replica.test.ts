@@ -1,10 +1,11 @@
 /** A log replica of a `primary` log appends no entries and sends no snapshots, so a data node must take over from it without either. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../../sim/limits.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 
 const LOG_NODE = 2;
 
-async function startCluster(acks: 0 | 1) {
+async function startCluster(acks: 0 | 1, options: StartOptions = {}) {
   const world = new NodeWorld('primary with a log replica', 3);
   const buckets: StartOptions['buckets'] = [
     {
@@ -17,7 +18,7 @@ async function startCluster(acks: 0 | 1) {
     },
   ];
   const start = (number: number) =>
-    world.start(number, { buckets, ...(number === LOG_NODE && { roles: ['log'] }) });
+    world.start(number, { ...options, buckets, ...(number === LOG_NODE && { roles: ['log'] }) });
   const getNode = (number: number) => world.nodes.get(number)!;
   for (const number of [0, 1, LOG_NODE]) await start(number);
   await world.until('the cluster has formed', () => getNode(0).status.ready() && getNode(1).status.ready());
@@ -64,4 +65,18 @@ test('a data node that has yet to apply an import takes over from a restarted lo
 
   await world.until('the data node leads', () => getNode(replica).status.ready() && isPrimary(replica));
   expect(await world.run(getNode(replica), ['GET', 'key'])).toBe('second');
+});
+
+test('with deferred syncs, a primary completes the snapshot of the member that its majority needs', async () => {
+  onTestFinished(changeLimits({ retainedLogEntries: 0 }));
+  const { world, start, getNode, listPrimaryFirst } = await startCluster(1, { sync: 'never' });
+  const [primary, replica] = listPrimaryFirst();
+  await world.pass(5000);
+  world.ended(replica);
+  world.contents[replica]!.wipe();
+  expect(await world.run(getNode(primary), ['SET', 'key', 'second'])).toBe('+OK');
+  world.ended(LOG_NODE);
+  await start(replica);
+
+  expect(await world.run(getNode(primary), ['SET', 'key', 'third'])).toBe('+OK');
 });

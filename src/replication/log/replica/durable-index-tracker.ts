@@ -79,6 +79,11 @@ export class DurableIndexTracker {
     return this.index >= index;
   }
 
+  /** Returns whether this member, whose log has acknowledged the entries up to `persistedIndex`, has synced those up to `index`. */
+  isSyncedHere(index: number, persistedIndex: number): boolean {
+    return index <= this.#syncingIndex && this.#syncingIndex <= persistedIndex;
+  }
+
   /**
    * Returns whether the log cannot settle without the receivers of snapshots, and is settled up to `index` once this receiver has a
    * snapshot as of there.

@@ -171,10 +171,11 @@ export abstract class Replica<Read>
       ...shared,
       groupLog,
       isReserve: options.isReserve,
-      // A primary has synced the import before which it waits, and with it all earlier entries.
+      // A primary's own sync is enough. It may not apply that entry yet, while it waits for the receivers as its majority.
       isSettled: (index) =>
         this.#durableIndexTracker.reaches(index) ||
-        (this.unsettledImport.isHeld && index <= this.appliedIndex),
+        (core.primary !== undefined &&
+          this.#durableIndexTracker.isSyncedHere(index, core.primary.storedIndex(0))),
       isSettledOnlyWith: (node, index) => this.#isSettledOnlyWith(node, index),
       isComplete: () => this.isComplete,
       isWithheld: () => this.isStateWithheld,
