@@ -71,6 +71,11 @@ async function startFor(
   options: TestStoreOptions,
   startStore: (substitution: Substitution | undefined) => Promise<TestCluster>,
 ): Promise<TestCluster> {
+  // A `Quoin` has no enumerable member, so it would pass for empty options and stay on the application's real data.
+  if (SUBSTITUTE in options)
+    return await startFor({ for: options } as TestStoreOptions, () =>
+      Promise.reject(new QuoinError('CONFIG_INVALID', 'a test store takes its Quoin as { for: db }')),
+    );
   if (!('for' in options)) return await startStore(undefined);
   const target = options.for as { readonly [SUBSTITUTE]?: () => Substitution } | undefined;
   const substitution = target?.[SUBSTITUTE]?.();
