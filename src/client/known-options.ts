@@ -24,6 +24,11 @@ export function emitProcessWarning(message: string): void {
   else runtime.process.emitWarning(message, 'QuoinWarning');
 }
 
+/** Calls a hook of the application at once. No caller awaits it, so its exception or rejection would end the process. */
+export function callHook(hook: () => unknown, onFailure: (error: unknown) => void): void {
+  new Promise((resolve) => resolve(hook())).catch(onFailure);
+}
+
 function reportOption(message: string, isStrict: boolean): void {
   if (isStrict) throw new QuoinError('WRONG_ARGUMENTS', message);
   warn(message);

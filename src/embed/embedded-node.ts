@@ -27,7 +27,7 @@ import { Computations } from '../client/bucket/computations.js';
 import { type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
 import { ClientChannels } from '../client/channels/channels.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
-import { warn } from '../client/known-options.js';
+import { callHook, warn } from '../client/known-options.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import { onAbort, unlessAborted } from '../client/signals.js';
@@ -483,7 +483,10 @@ export class EmbeddedNode implements Store {
         this.#mailbox?.noteResponses();
         return;
       case 'log':
-        this.#logger[message.level](message.fields, message.message);
+        callHook(
+          () => this.#logger[message.level](message.fields, message.message),
+          (error) => warn(`the logger has failed: ${asError(error).message}`),
+        );
         return;
       case 'failed':
         this.#hasReportedExit = true;

@@ -372,6 +372,25 @@ describe('the log of an embedded node', () => {
     expect(lines).toEqual([['warn', { peer: 'n2' }, 'peer is gone']]);
   });
 
+  test.each([
+    [
+      'throws',
+      (error: Error): never => {
+        throw error;
+      },
+    ],
+    ['rejects', (error: Error) => Promise.reject(error)],
+  ])('causes a warning if the logger %s', async (how, fail) => {
+    const warning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    onTestFinished(() => warning.mockRestore());
+    const log = (): unknown => fail(new Error(how));
+    newNode({ logger: { trace: log, debug: log, info: log, warn: log, error: log } });
+    thread.say({ kind: 'log', level: 'warn', fields: {}, message: 'peer is gone' });
+    await vi.waitFor(() =>
+      expect(warning).toHaveBeenCalledWith(`the logger has failed: ${how}`, 'QuoinWarning'),
+    );
+  });
+
   test('is set to silent without a logger', () => {
     newNode();
     expect(thread.start?.logLevel).toBe('silent');

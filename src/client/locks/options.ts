@@ -56,7 +56,7 @@ export interface ScheduleOptions extends ElectionOptions {
   /** A run that is late by more than this many milliseconds is skipped. Default: the latest missed run always happens. */
   readonly maxDelayMs?: number;
   /** Receives errors that the job throws, and the first one that holds up the schedule. Default: they are emitted as process warnings. */
-  readonly onError?: (error: unknown) => void;
+  readonly onError?: (error: unknown) => unknown;
 }
 
 /** @deprecated Use `ScheduledRun`. */

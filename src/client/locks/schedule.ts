@@ -16,7 +16,7 @@ import { checkCallback } from '../bucket/arguments.js';
 import type { Bucket, Bytes } from '../bucket/bucket.js';
 import { LAST_RUN_SUFFIX } from '../bucket/derived-keys.js';
 import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
-import { KnownOptions, warn } from '../known-options.js';
+import { callHook, KnownOptions, warn } from '../known-options.js';
 import { linkSignals, sleepOn } from '../signals.js';
 import { CronTimes } from './cron-times.js';
 import { LastRun, type RunRecord } from './last-run.js';
@@ -241,10 +241,6 @@ export class Schedule implements ScheduledJob {
   }
 
   #report(error: unknown): void {
-    try {
-      (this.#options.onError ?? emitAsWarning)(error);
-    } catch (thrown) {
-      emitAsWarning(thrown);
-    }
+    callHook(() => (this.#options.onError ?? emitAsWarning)(error), emitAsWarning);
   }
 }

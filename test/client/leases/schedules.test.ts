@@ -174,6 +174,16 @@ test('an onError that throws neither repeats a run nor ends the job', async () =
   expect(minutes).toEqual([0, 1]);
 });
 
+test('the rejection of an async onError becomes a warning', async () => {
+  const { start } = await openSchedule(-1);
+  const warning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warning.mockRestore());
+  const error = new Error('the report has failed');
+  start({ onError: () => Promise.reject(error) }, () => Promise.reject(new Error('the run has failed')));
+  await pass(MINUTE_MS);
+  expect(warning).toHaveBeenCalledWith(error);
+});
+
 test.each(['stop', 'its signal', 'the end of its client'])(
   '%s interrupts a run, which stays due and is no error',
   async (cause) => {
