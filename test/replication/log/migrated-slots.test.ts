@@ -26,6 +26,11 @@ function mapOf(count: number): ClusterMap {
   };
 }
 
+/** A map in which all slots have returned to the first of two shards, which has these members. */
+function buildHalving(members: readonly string[]): ClusterMap {
+  return { ...mapOf(1), shardCounts: [2, 1], groups: [{ id: 1, members }, mapOf(2).groups[1]!] };
+}
+
 /** A group that had all slots of one group, or none. */
 class Fixture {
   readonly table: SlotTable;
@@ -82,7 +87,7 @@ test('a slot that the log still owns is attributed to the migration that moved i
 });
 
 test('a slot that has left and returned unseen is frozen, and comes again once it is forgotten', () => {
-  const halving = { ...mapOf(2), shardCounts: [2, 1], slotOwners: mapOf(1).slotOwners };
+  const halving = buildHalving(['n0', 'replica']);
   const [left, returned] = [
     { slot: SLOT, move: 2 },
     { slot: SLOT, move: 3 },
@@ -99,4 +104,11 @@ test('a slot that has left and returned unseen is frozen, and comes again once i
   expect(given.handleConfirmationRequest(halving, 'n1', body).lost).toEqual([]);
   table.forget(given.requestConfirmation(halving, [left]));
   expect(given.handleConfirmationRequest(halving, 'n1', body).lost).toEqual([{ ...returned, from: 2 }]);
+});
+
+test('a single node that Quoin 0.8 has let begin again during a halving keeps the slots that had returned', () => {
+  const { given, table } = new Fixture(1);
+  // Its new log began with all slots, and froze those that had yet to return.
+  table.freeze([{ slot: SLOT + 1, move: 2 }]);
+  expect(given.overlooked(buildHalving(['n0']))).toHaveLength(0);
 });

@@ -98,9 +98,11 @@ export class MigratedSlots {
     const hasFirstLog = map.nodes.some(
       ({ id, renewals = 0, forgot }) => getFounders(shard).includes(id) && renewals === (forgot ? 1 : 0),
     );
+    // Quoin 0.8 lets a single node begin again with its first slots, so a new log can have freezes of earlier migrations too.
+    if (hasFirstLog || getFounders(shard).length === 1) return hasFirstLog;
     const halving = movementTo(counts);
     const isEarlier = (move: number): boolean => move > 0 && move < halving;
-    return hasFirstLog || map.slotOwners.some((_, slot) => isEarlier(table.getLatestMigration(slot)));
+    return map.slotOwners.some((_, slot) => isEarlier(table.getLatestMigration(slot)));
   }
 
   /**
