@@ -71,8 +71,8 @@ async function startFor(
   options: TestStoreOptions,
   startStore: (substitution: Substitution | undefined) => Promise<TestCluster>,
 ): Promise<TestCluster> {
-  // A `Quoin` has no enumerable member, so it would pass for empty options and stay on the application's real data.
-  if (SUBSTITUTE in options)
+  // These have no enumerable member, so they would pass for empty options and leave the `Quoin` on the application's real data.
+  if (SUBSTITUTE in options || 'then' in options || typeof options === 'function')
     return await startFor({ for: options } as TestStoreOptions, () =>
       Promise.reject(new QuoinError('CONFIG_INVALID', 'a test store takes its Quoin as { for: db }')),
     );

@@ -11,3 +11,8 @@ test.each([
   await expect(create(db as never)).rejects.toThrow('{ for: db }');
   await expect(db.ready()).rejects.toMatchObject({ code: 'CLOSED' });
 });
+
+test('createTestStore rejects a promise of a Quoin in place of its options', async () => {
+  const starting = createTestStore(Promise.resolve(new UrlQuoin('')) as never);
+  await expect(starting).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
+});
