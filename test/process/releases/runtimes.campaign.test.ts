@@ -32,7 +32,7 @@ const PROGRAM = `import { open } from 'quoin';
   }
   const store = await open(directory, ending === 'others' ? { listen: {} } : {});
   await use(store);
-  await store.backup('store.backup');
+  await store.backup((process.versions.bun ? 'bun' : 'deno') + '.backup');
   if (ending === 'kill') process.kill(process.pid, 'SIGKILL');
   if (ending === 'others')
     for (const other of [await open(store.url), await createTestStore()]) await use(other).then(() => other.close());
