@@ -50,9 +50,9 @@ export function mergeSegments(one: Buffer, other: Buffer): MergedSegment | undef
     compare(at, end);
     at = end;
   }
-  // After the last batch, one copy may have the beginning of another.
+  // After the last batch, one copy may have the beginning of another. A copy whose disk was full may have ended earlier.
   merged.fill(0, at);
-  one.copy(merged, at, at);
+  (at < one.length ? one : other).copy(merged, at, at);
   return { bytes: merged, damagedRegions };
 }
 

@@ -71,6 +71,31 @@ test.each(SIDES)('goes on without the %s while that fails, and catches it up', a
   expect(disk.bytes(`/mirror/${SEGMENT}`).includes('entry 4')).toBe(true);
 });
 
+test.each(SIDES)('a start completes a segment that could not grow on the full disk of the %s', (side) => {
+  const clock = new ManualClock();
+  const disk = new FaultyDisk();
+  const log = openLog(disk, clock, '/data/log', { syncStrategy: 'background' });
+  for (let index = 1; index <= 3; index++) {
+    log.append(1, [{ index, term: 1, payload: Buffer.from(`entry ${index}`) }]);
+    log.commit(() => {});
+    for (let tick = 0; tick < 10; tick++) {
+      clock.run();
+      disk.completeSync();
+    }
+  }
+  const whole = disk.bytes(`/data/${SEGMENT}`);
+  const stopped = quietDisk();
+  for (const directory of Object.values(DIRECTORIES)) {
+    stopped.makeDirectory(`${directory}/log`);
+    stopped.replace(`${directory}/node.json`, sealJson({ incarnation: 'one' }));
+    stopped.replace(`${directory}/${SEGMENT}`, whole);
+  }
+  stopped.replace(`${DIRECTORIES[side]}/${SEGMENT}`, whole.subarray(0, whole.indexOf('entry 2')));
+  expect(reconcile({ disk: stopped, logger: SILENT_LOGGER, directories: DIRECTORIES })).toBe(0);
+  for (const directory of Object.values(DIRECTORIES))
+    expect(stopped.read(`${directory}/${SEGMENT}`).equals(whole)).toBe(true);
+});
+
 test('a mirror with slow syncs returns under write load', async () => {
   const clock = new ManualClock();
   const disk = new FaultyDisk();
