@@ -6,6 +6,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { computeHeapSizes } from '../../../src/base/memory/budget.js';
 import { buildNodeEnvironment } from '../../../src/cli/up/node-process.js';
 import { Fleet, fetchMetric, portOf } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
@@ -16,6 +17,9 @@ const LISTS = 700;
 const ELEMENTS = Array.from({ length: 100 }, (_, n) => String(n).padEnd(1500));
 const BUCKET_MIB = 640;
 const VALUE = Buffer.alloc(MIB / 8);
+
+/** The manual asks for this flag. Node.js 24 would size its young generation by the machine's memory, because it does not read the replaced file. */
+const NODE_OPTIONS = `NODE_OPTIONS=--max-semi-space-size=${computeHeapSizes(LIMIT_MIB * MIB).semiSpaceMb}`;
 
 const PRELOAD = `
 const fs = require('node:fs');
@@ -31,12 +35,12 @@ function prepareLimit(directory: string): string[] {
   if (cgroup === undefined) {
     const preload = join(directory, 'limit.cjs');
     writeFileSync(preload, PRELOAD);
-    return ['env', `NODE_OPTIONS=--require=${preload}`];
+    return ['env', `${NODE_OPTIONS} --require=${preload}`];
   }
   // A directory that is no cgroup must fail the test, so these files are not created.
   writeFileSync(join(cgroup, 'memory.max'), String(LIMIT_MIB * MIB), { flag: 'r+' });
   writeFileSync(join(cgroup, 'memory.swap.max'), '0', { flag: 'r+' });
-  return ['sh', '-c', 'echo $$ > "$0/cgroup.procs" && exec "$@"', cgroup];
+  return ['sh', '-c', 'echo $$ > "$0/cgroup.procs" && exec "$@"', cgroup, 'env', NODE_OPTIONS];
 }
 
 test.runIf(process.platform === 'linux')(
@@ -84,7 +88,8 @@ test.runIf(process.platform === 'linux')(
     for (let n = 0; n < (BUCKET_MIB * MIB) / VALUE.length; n++) await client.call('SET', `key${n}`, VALUE);
     await client.call('SELECT', 'default');
     await readLists();
-    expect(await fetchEngineMib()).toBeLessThan(BUCKET_MIB + 40);
+    // The figure includes the last writes until a checkpoint has stored them.
+    await expect.poll(fetchEngineMib, { interval: 500 }).toBeLessThan(BUCKET_MIB + 40);
 
     const large = 'x'.repeat(32 * MIB);
     expect(await client.call('SET', 'large', large)).toBe('OK');
