@@ -73,7 +73,7 @@ async function startFor(
 ): Promise<TestCluster> {
   // These have no enumerable member, so they would pass for empty options and leave the `Quoin` on the application's real data.
   if (SUBSTITUTE in options || 'then' in options || typeof options === 'function')
-    return await startFor({ for: options } as TestStoreOptions, () =>
+    return await startFor({ for: options as unknown } as TestStoreOptions, () =>
       Promise.reject(new QuoinError('CONFIG_INVALID', 'a test store takes its Quoin as { for: db }')),
     );
   if (!('for' in options)) return await startStore(undefined);

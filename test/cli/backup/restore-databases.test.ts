@@ -47,6 +47,7 @@ async function restore(
     mark: 'backup',
     replaces: false,
     keys: undefined,
+    readBackup: undefined,
     emptyDatabases: toNamed(empty),
     warn: (text) => warnings.push(text),
   });
