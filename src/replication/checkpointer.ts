@@ -74,6 +74,8 @@ interface LogCopies {
    * longer needs the entries up to `compactTo`.
    */
   limit(log: number, index: number, compactTo: number): number;
+  /** Calls back when the last checkpoint has been copied, or cannot be. */
+  requestCopy(onEnded: () => void): void;
 }
 
 export class Checkpointer {
@@ -251,10 +253,14 @@ export class Checkpointer {
     for (const participant of this.#participants) participant.onMemoryFreed?.();
   }
 
-  /** Calls back when a checkpoint that began after this call is durable. Without `includesJournal`, the journal waits until it is due. */
-  request(onDurable: () => void, { includesJournal = false } = {}): void {
+  /**
+   * Calls back when a checkpoint that began after this call is durable. Without `includesJournal`, the journal waits until it is due.
+   * `includesMirror` is for records that have bypassed the log, from which a mirror could otherwise not restore them.
+   */
+  request(onDurable: () => void, { includesJournal = false, includesMirror = false } = {}): void {
+    const mirror = includesMirror ? this.#mirror : undefined;
     this.#isJournalWanted ||= includesJournal;
-    this.#waiting.push(onDurable);
+    this.#waiting.push(mirror === undefined ? onDurable : () => mirror.requestCopy(onDurable));
     if (!this.#running && !this.#failed && !this.#stopped) this.#start();
   }
 

@@ -92,9 +92,16 @@ export class DirectoryMirror {
     return this.#storeCopy?.limit(log, index, compactTo) ?? compactTo;
   }
 
+  /** Calls back when the mirror has the last checkpoint. A mirror that does not work holds nothing up. */
+  requestCopy(onEnded: () => void): void {
+    if (this.#storeCopy === undefined) onEnded();
+    else this.#storeCopy.request(onEnded);
+  }
+
   tick(nowMs: number): void {
     this.#catchUp?.tick(nowMs);
     if (this.#disk.lost === undefined) this.#storeCopy?.tick(nowMs);
+    else this.#storeCopy?.release();
   }
 
   /** Resolves when all background work has ended. */

@@ -16,7 +16,7 @@ import { isAccessError } from '../../env/system-errors.js';
 const NAME_FILE = 'store-copy.json';
 /** The pause after a copy lasts this many times as long as the copy took, so that copying takes a small fraction of the time. */
 const REST_FACTOR = 20;
-/** The shortest time between two copies. */
+/** The shortest time between two copies, unless a caller waits for the next one. */
 const MIN_REST_MS = 600_000;
 
 export interface StoreCopyOptions {
@@ -51,7 +51,11 @@ export class StoreCopy {
   /** For each log, the index that the last checkpoint reflected when the newest copy was started. */
   #kept: ReadonlyMap<number, number> | undefined = new Map();
   readonly #checkpointed = new Map<number, number>();
-  #nextMs = 0;
+  #endedMs = Number.NEGATIVE_INFINITY;
+  #tookMs = 0;
+  #hasFailed = false;
+  #isStopped = false;
+  readonly #waiting = new Set<() => void>();
   #running: Promise<void> | undefined;
 
   constructor(options: StoreCopyOptions) {
@@ -71,23 +75,39 @@ export class StoreCopy {
     if (disk.exists(path)) disk.remove(path);
     await syncNames(disk, mirror);
     this.#kept = undefined;
-    this.#nextMs = 0;
+    this.#endedMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Calls back when a copy that begins after this call has ended, or at once if the store cannot be copied. */
+  request(onEnded: () => void): void {
+    if (this.#hasFailed) onEnded();
+    else this.#waiting.add(onEnded);
+  }
+
+  /** Ends these waits, or all of them. */
+  release(callbacks = [...this.#waiting]): void {
+    for (const callback of callbacks) if (this.#waiting.delete(callback)) callback();
   }
 
   /** Prevents further copies, and resolves when none is in progress. */
   async ended(): Promise<void> {
-    this.#nextMs = Number.POSITIVE_INFINITY;
+    this.#isStopped = true;
     await this.#running;
   }
 
   /** Call this after checkpoints. */
   tick(nowMs: number): void {
-    if (this.#running !== undefined || nowMs < this.#nextMs || this.#checkpointed.size === 0) return;
+    if (this.#running !== undefined || this.#isStopped || this.#checkpointed.size === 0) return;
+    const waiting = [...this.#waiting];
+    if (nowMs < this.#endedMs + Math.max(waiting.length > 0 ? 0 : MIN_REST_MS, REST_FACTOR * this.#tookMs))
+      return;
     const { onOutcome, clock } = this.#options;
+    this.#hasFailed = false;
     this.#running = this.#copy(new Map(this.#checkpointed))
       .then(
         () => onOutcome(undefined),
         async (error: unknown) => {
+          this.#hasFailed = true;
           await this.forget();
           onOutcome(asError(error));
         },
@@ -96,9 +116,9 @@ export class StoreCopy {
       .catch((error: unknown) => onOutcome(asError(error)))
       .finally(() => {
         this.#running = undefined;
-        const endedMs = clock.monotonicMs();
-        const restMs = Math.max(MIN_REST_MS, REST_FACTOR * (endedMs - nowMs));
-        this.#nextMs = Math.max(this.#nextMs, endedMs + restMs);
+        this.#endedMs = clock.monotonicMs();
+        this.#tookMs = this.#endedMs - nowMs;
+        if (!this.#isStopped) this.release(waiting);
       });
   }
 

@@ -39,6 +39,7 @@ export interface StartOptions {
   readonly buckets?: readonly BucketSpecification[];
   readonly checkpointIntervalMs?: number;
   readonly sync?: SyncMode;
+  readonly mirrorDir?: string;
   readonly syncStrategy?: 'auto' | 'blocking';
   readonly roles?: readonly NodeRole[];
   readonly checkEngine?: NodeDependencies['checkEngine'];
@@ -180,6 +181,7 @@ export class NodeWorld {
         storage: {
           ...defaults.storage,
           sync: options.sync ?? 'always',
+          ...(options.mirrorDir === undefined ? {} : { mirrorDir: options.mirrorDir }),
           syncStrategy: options.syncStrategy ?? 'auto',
           checkpointIntervalMs: options.checkpointIntervalMs ?? 1000,
         },

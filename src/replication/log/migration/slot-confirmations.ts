@@ -89,11 +89,16 @@ export class SlotConfirmations {
       return;
     }
     this.#isCheckpointing = true;
-    checkpointer.request(() => {
+    const onDurable = (): void => {
       this.#isCheckpointing = false;
       this.#findDurable = indexRanges(toRanges(all));
       report();
-    });
+    };
+    // No peer could refill a group's only member, so its mirror needs the slots too.
+    const isAlone = held.some(
+      ({ group, slots }) => slots.length > 0 && listConfirmingMembers(map, group).length < 2,
+    );
+    checkpointer.request(onDurable, { includesMirror: isAlone });
   }
 
   #selectHeld(map: ClusterMap, kept: KeptMigration): MigratingSlot[] {

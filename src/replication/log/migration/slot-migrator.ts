@@ -125,6 +125,7 @@ export class SlotMigrator {
   readonly #migrated: MigratedSlots;
   /** The migration of each slot whose import is in a checkpoint. The cut of a damaged log can undo any other import. */
   readonly #checkpointed = new Map<number, number>();
+  #isCheckpointing = false;
   readonly exporter: SlotExporter;
   /** The slots that members are fetching now. */
   #order: SlotFetchOrder | undefined;
@@ -509,12 +510,21 @@ export class SlotMigrator {
     const { lost: all, unconfirmed } = this.#migrated.handleConfirmationRequest(this.#map, from, body);
     this.#unconfirmed = unconfirmed;
     if (unconfirmed.some(({ slot, move }) => this.#checkpointed.get(slot) !== move))
-      this.#replica.host.checkpointer.request(() => {
-        for (const { slot, move } of unconfirmed) this.#checkpointed.set(slot, move);
-      });
+      this.#checkpoint(unconfirmed);
     const lost = all.filter(({ slot }) => !known.has(slot));
     if (lost.length === 0) return;
     this.#incoming = [...this.#incoming, ...lost];
     this.#nextStepMs = Math.min(this.#nextStepMs, nowMs);
+  }
+
+  #checkpoint(imported: readonly MigratingSlot[]): void {
+    if (this.#isCheckpointing) return;
+    this.#isCheckpointing = true;
+    const onDurable = (): void => {
+      this.#isCheckpointing = false;
+      for (const { slot, move } of imported) this.#checkpointed.set(slot, move);
+    };
+    // No peer could refill a shard's only member, so its mirror needs the slots too.
+    this.#replica.host.checkpointer.request(onDurable, { includesMirror: this.#members.length < 2 });
   }
 }
