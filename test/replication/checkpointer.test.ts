@@ -53,7 +53,7 @@ class Fixture {
       log: this.log,
       intervalMs: INTERVAL_MS,
       phase,
-      mirror,
+      mirror: mirror && { ...mirror, requestCopy: (onEnded) => onEnded() },
       onFailure: (error) => this.failures.push(error),
     });
     this.checkpointer.include({
