@@ -331,7 +331,13 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#reads.tick(this.#nowMs);
     this.#settle();
     this.#log.extends = this.#decided > this.#log.last;
-    const awaited = Math.max(this.#highest, this.#reads.highestIndex, this.#configurations.boundary);
+    // After a restart the log may end with no-ops that no member remembers as decided.
+    const awaited = Math.max(
+      this.#highest,
+      this.#log.last,
+      this.#reads.highestIndex,
+      this.#configurations.boundary,
+    );
     this.#stallDetector.tick(awaited, this.#nowMs);
     this.#settle();
   }

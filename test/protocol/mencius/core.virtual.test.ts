@@ -78,6 +78,22 @@ describe('a log with Mencius', () => {
     expect(textsOf(network)).toEqual(['before', 'after']);
   });
 
+  it('decides the no-ops again that only a restarted member had known to be decided', () => {
+    const network = new CoreNetwork();
+    network.write('n1', 'before');
+    network.agree();
+    network.crash('n1');
+    const { log } = network.at('n1');
+    const lastIndex = log.lastIndex() + 30;
+    while (log.lastIndex() < lastIndex)
+      log.append([{ index: log.lastIndex() + 1, term: 1, payload: Buffer.alloc(0) }]);
+    log.beginSync()();
+    network.start('n1');
+    network.agree();
+    expect(network.at('n2').applied.index).toBeGreaterThanOrEqual(lastIndex);
+    expect(textsOf(network)).toEqual(['before']);
+  });
+
   it('answers reads at every member with all that was acknowledged before, and writes nothing for them', () => {
     const network = new CoreNetwork();
     for (const id of network.ids) network.write(id, `by ${id}`);
