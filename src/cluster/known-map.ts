@@ -39,7 +39,7 @@ export interface StoredMaps {
 
 /** Writes the newest map (`node/directory/directory-files.ts`). */
 interface MapFiles {
-  readonly mayBlock: boolean;
+  tryBlocking(write: () => void): boolean;
   replaceInBackground(path: string, bytes: Uint8Array, onStored: () => void): void;
 }
 
@@ -194,8 +194,7 @@ export class KnownMap {
   /** Stores a newer map, and passes it to `use` when it is durable. Maps are passed in order, but some may be skipped. */
   storeNewest(map: ClusterMap, files: MapFiles, use: (map: ClusterMap) => void): void {
     invariant(map.epoch > this.latestEpoch, 'the stored epoch never goes back');
-    if (files.mayBlock && this.#unstored.length === 0) {
-      this.#write(this.#newestPath, map);
+    if (this.#unstored.length === 0 && files.tryBlocking(() => this.#write(this.#newestPath, map))) {
       use(map);
       return;
     }

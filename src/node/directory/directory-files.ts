@@ -8,6 +8,7 @@
 import { invariant } from '../../base/errors.js';
 import type { Disk } from '../../env/env.js';
 import { StateFile } from '../../env/state-file.js';
+import { isTransientDiskError } from '../../env/system-errors.js';
 import type { WriteAheadLog } from '../../wal/types.js';
 
 interface RunningNode {
@@ -35,17 +36,23 @@ export class DirectoryFiles {
     this.#node = node;
   }
 
-  /** A blocking write must not overtake one in the background. */
-  get mayBlock(): boolean {
-    return this.#writes === 0 && (this.#node?.mayBlock() ?? true);
+  /** Runs a blocking write. Returns false if it has to be done in the background, where it can also wait for free space. */
+  tryBlocking(write: () => void): boolean {
+    // A blocking write must not overtake one in the background.
+    if (this.#writes > 0 || this.#node?.mayBlock() === false) return false;
+    try {
+      write();
+      return true;
+    } catch (error) {
+      if (this.#node === undefined || !isTransientDiskError(error)) throw error;
+      return false;
+    }
   }
 
   /** Replaces a file that is durable before anything that the node stores later. */
   replace(path: string, bytes: Uint8Array): void {
-    if (this.#node === undefined || this.mayBlock) {
-      this.#disk.replace(path, bytes);
-      return;
-    }
+    if (this.tryBlocking(() => this.#disk.replace(path, bytes))) return;
+    invariant(this.#node !== undefined, 'only a running node holds its log');
     const release = this.#node.log.hold();
     this.#holds++;
     this.#write(path, bytes, (error) => {

@@ -175,3 +175,24 @@ test('a node records the starts of its peers before it serves with them', async 
   const { readStarts } = await startCluster(2);
   expect(readStarts()).toMatchObject({ seen: { n2: { number: 1 } } });
 });
+
+test.each(['/data/starts.json', '/data/newest-map.json'])(
+  'a node whose reserve is used up waits for the space to replace %s',
+  async (path) => {
+    const options = { syncStrategy: 'blocking' } as const;
+    const { world, node, disk } = await startCluster(3, options);
+    const view = disk.view(world.machines[0]!.process!);
+    const before = view.exists(path) ? view.read(path) : undefined;
+    const allocate = vi.spyOn(disk, 'allocateSpace').mockReturnValue(0);
+    if (path === '/data/starts.json') {
+      world.crash(2);
+      await world.start(2, options);
+    } else void world.nodes.get(1)!.admin.buckets.update('default', { ttlMs: 3_600_000 });
+    await world.pass(3000);
+    allocate.mockRestore();
+    await world.pass(3000);
+    expect(world.failures.get(0)).toBeUndefined();
+    expect(view.read(path)).not.toEqual(before);
+    expect(await world.run(node, ['GET', 'key'])).toBe('old');
+  },
+);
