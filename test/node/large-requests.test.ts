@@ -314,6 +314,23 @@ describe('in a cluster', () => {
     expect(await world.run(second!, ['GET', 'a'])).toBe(`>${LONG}`);
   });
 
+  test('a chunked write does not overtake an earlier write of its client that the leader has not received', async () => {
+    const world = new NodeWorld('lost frame', 3);
+    const nodes = await world.startAll();
+    await world.pass(3000);
+    const { leader } = nodes[0]!.data.locate(nodes[0]!.data.bucketByName('default')!.slot!);
+    const follower = nodes.find(({ id }) => id !== leader)!;
+    const client = {};
+    const { faults } = world.fabric;
+    world.fabric.faults = { ...faults, dropRate: 1 };
+    const earlier = world.submit(follower, ['SET', 'a', 'earlier'], { client });
+    await world.pass(1);
+    world.fabric.faults = faults;
+    expect(await world.run(follower, ['SET', 'a', LONG], { client })).toBe('+OK');
+    await world.until('the earlier write is answered', () => earlier.length > 0);
+    expect(await world.run(follower, ['STRLEN', 'a'])).toBe(LONG.length);
+  });
+
   test('chunks count against maxMemory, and a value that cannot fit evicts nothing', async () => {
     const world = new NodeWorld('bounded', 1, { keys: 'spread' });
     const retention = { maxIdleMs: 0, maxMemoryBytes: 1000 * KIB, eviction: 'lru' } as const;

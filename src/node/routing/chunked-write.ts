@@ -205,7 +205,9 @@ export class ChunkedWrite implements Completion {
   #last(definition: CommandDefinition, args: readonly Buffer[]): Request {
     this.#isLastInFlight = true;
     const completion = { complete: (reply: Reply) => this.#onFinalReply(reply) };
-    return { ...this.#createRequest(definition, args, completion), session: this.#request.session };
+    // With its client, the request names its predecessor, which the leader may not have received yet.
+    const { session, client } = this.#request;
+    return { ...this.#createRequest(definition, args, completion), session, client };
   }
 
   #onFinalReply(reply: Reply): void {
