@@ -83,6 +83,21 @@ describe('pipelined requests', () => {
     expect(await client.replies(4)).toEqual(['1', ['a'], 'OK', null]);
   });
 
+  it.each(['FLUSHDB', 'FLUSHALL', 'DBSIZE'])(
+    'send %s only when the earlier writes are answered',
+    async (name) => {
+      const { node, connect } = await openServer();
+      const client = await connect();
+      node.holding = true;
+      client.write(Buffer.concat([encodeCommand('SET', 'a', '1'), encodeCommand(name)]));
+      await until(() => node.held.length > 0, 'the write');
+      expect(node.held.map(({ request }) => request.definition.name)).toEqual(['set']);
+      node.holding = false;
+      node.release();
+      expect(await client.replies(2)).toEqual(['OK', name === 'DBSIZE' ? 1 : 'OK']);
+    },
+  );
+
   it('are all answered when they come in one large burst', async () => {
     const { connect } = await openServer();
     const client = await connect();

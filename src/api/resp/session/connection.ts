@@ -336,6 +336,11 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     }
     if (definition.isWrite) session.lastWrittenKey = findFirstKey(definition, args) ?? session.lastWrittenKey;
     if (definition.scope === 'all-groups') {
+      // Leaders keep the order only within a slot, so this command could overtake a write that has to be sent again.
+      if (this.pendingWrites > 0) {
+        this.#deferredEntry = entry;
+        return;
+      }
       // Run these one at a time: a flush of eventual buckets takes a different path than later commands, and several concurrent
       // KEYS would delay all clients.
       this.#replyLater(entry, args, this.request(definition, args, session.readConsistency));
