@@ -124,6 +124,34 @@ describe('a state from before', () => {
   });
 });
 
+describe('a copy from before the node had a cluster', () => {
+  async function copyWaitingNode(world: NodeWorld, number: number): Promise<MachineImage> {
+    await world.start(number);
+    await world.pass(100);
+    world.crash(number, 'keep');
+    return world.image(number);
+  }
+
+  test('never serves if the node has become a member since', async () => {
+    const world = new NodeWorld('early copy', 3);
+    const early = await copyWaitingNode(world, 1);
+    await world.startAll();
+    world.crash(1, 'keep');
+    world.putBack(1, early);
+    const { status } = await world.start(1);
+    await world.until('it has started or failed', () => status.state().phase !== 'starting');
+    expect(status.state().phase).toBe('failed');
+    await expectLostDisk(world, 1, /newer copy/);
+  });
+
+  test.each([[[0]], [[2]], [[0, 1, 2]]])('founds the cluster on the machines %j', async (numbers) => {
+    const world = new NodeWorld('copied founders', 3);
+    for (const number of numbers) world.putBack(number, await copyWaitingNode(world, number));
+    const [node] = await world.startAll();
+    expect(await world.run(node!, ['SET', 'key', 'value'])).toBe('+OK');
+  });
+});
+
 describe('a copy that is as new as the node was', () => {
   test('of a single member opens once all others have confirmed it, and then is the original', async () => {
     const world = new NodeWorld('moved', 3, { keys: 'spread' });
