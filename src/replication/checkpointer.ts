@@ -264,6 +264,12 @@ export class Checkpointer {
     if (!this.#running && !this.#failed && !this.#stopped) this.#start();
   }
 
+  /** Has a mirror copy the store soon, because its last copy and the log no longer add up to the state. */
+  renewMirror(): void {
+    const mirror = this.#mirror;
+    if (mirror !== undefined) this.#waiting.push(() => mirror.requestCopy(() => {}));
+  }
+
   /** Begins no further checkpoint. The current one still completes, but only after the log has been closed, so it changes nothing. */
   stop(): void {
     this.#stopped = true;

@@ -1,7 +1,8 @@
-/** Migrating records bypass the target's log, so its mirror has them only with the next copy of the store. */
+/** Migrating records and snapshots bypass the target's log, so its mirror has them only with the next copy of the store. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { EngineHost } from '../../../src/engine/engine-host.js';
+import { decodeGroupNote, groupNoteName } from '../../../src/replication/group-note.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
 import { BUCKETS, shardsOn, write } from '../../support/nodes/shards.js';
 
@@ -52,3 +53,23 @@ test.each([
     await world.until('the slots are confirmed', isConfirmed, 400_000);
   },
 );
+
+test("a spare that replaces a cluster's only node copies the snapshots to its mirror", async () => {
+  const world = new NodeWorld('replacement', 2);
+  const options = { join: [world.machines[0]!.address], checkpointIntervalMs: 60_000 };
+  const node = await world.start(0, options);
+  await world.pass(3000);
+  await world.run(node, ['SET', 'key', 'value']);
+  let hasCopiedState = false;
+  const copyTo = vi.spyOn(EngineHost.prototype, 'copyTo').mockImplementation(async () => {
+    hasCopiedState = [0, 1].every((log) => {
+      const note = world.contents[1]!.notes.get(groupNoteName(log));
+      return note !== undefined && !decodeGroupNote(log, note).stateMissing;
+    });
+  });
+  onTestFinished(() => copyTo.mockRestore());
+  await world.start(1, { ...options, spare: true, mirrorDir });
+  await world.pass(3000);
+  await world.settled(node.admin.nodes.replace('n1', 'n2'));
+  await world.until('the mirror has the state', () => hasCopiedState, 10_000);
+});

@@ -264,6 +264,7 @@ class Life {
           mayApplyNext: () => member.mayApply && this.checkpointer.mayApply(),
           noteApplied: (tookMs) => this.checkpointer.noteApplied(tookMs),
           request: (onDurable) => this.checkpointer.request(onDurable),
+          renewMirror: () => this.checkpointer.renewMirror(),
         },
         mayLackWrites: false,
         disk: { hangs: false },

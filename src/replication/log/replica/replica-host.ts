@@ -31,7 +31,7 @@ export interface ReplicaHost {
   readonly heartbeats: HeartbeatSchedule;
   /** Whether the machine has lost power, and with it possibly entries that this node has acknowledged (`src/node/directory/starts.ts`). */
   readonly mayLackWrites: boolean;
-  readonly checkpointer: Pick<Checkpointer, 'mayApplyNext' | 'noteApplied' | 'request'>;
+  readonly checkpointer: Pick<Checkpointer, 'mayApplyNext' | 'noteApplied' | 'request' | 'renewMirror'>;
   readonly diskSpace: DiskSpaceStatus;
   /** Absent where replicas run without a whole node. */
   readonly epochs?: {

@@ -262,6 +262,7 @@ export class ReplicaState {
 
   /** Ends the installation or the replay of a decided snapshot. */
   endSnapshot(event: 'complete' | 'fail'): void {
+    if (event === 'complete') this.#replica.host.checkpointer.renewMirror();
     if (this.#current.name === 'aborting') this.#transition(event, { name: 'dropping' });
     else if (event === 'complete') this.#transition(event, { name: 'whole' });
     else this.#transition(event, { name: 'missing', hasFormerRecords: this.hasFormerRecords });
