@@ -21,6 +21,8 @@ export class ReshardingOperator {
   readonly #everyMs: number;
   /** The steps that have not ended. */
   #steps: Step[] = [];
+  /** Gives the order of the current step. It is undefined once that has happened. */
+  #begin: (() => void) | undefined;
 
   constructor(cluster: SimulatedCluster, random: SeededRandom, everyMs: number) {
     this.#cluster = cluster;
@@ -38,18 +40,21 @@ export class ReshardingOperator {
     this.#beginLater();
   }
 
-  /** Begins no step after the current one. */
+  /** Begins no step after the current one. That one begins now, because the operator's pause may outlast the run's deadline for it. */
   stop(): void {
     this.#steps.splice(1);
+    this.#begin?.();
   }
 
   #beginLater(): void {
     const { shards } = this.#cluster;
     const wanted = this.#steps[0] === 'double' ? doubleShards(shards) : shards.slice(0, shards.length / 2);
-    this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
+    this.#begin = () => {
+      this.#begin = undefined;
       for (const node of this.#cluster.nodes.slice(listShardNodes(wanted).length)) node.isLeaving = true;
       this.#order(wanted);
-    });
+    };
+    this.#cluster.later(this.#random.exponential(this.#everyMs), () => this.#begin?.());
   }
 
   #order(wanted: readonly ShardDescription[]): void {
