@@ -486,7 +486,7 @@ export class Instances {
       if (this.#learn(index, ballot) && isOwn)
         this.#announce(ballot, { ...range, from: index, through: index });
     }
-    if (this.#proposer.hasEnded(ballot, range))
+    if (this.#proposer.noteAccepted(from, ballot, range))
       this.#toOthers((to) => this.#options.sender.send(to, { kind: 'decided', ballot, range }));
   }
 

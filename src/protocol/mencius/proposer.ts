@@ -61,6 +61,8 @@ interface Round {
   retryAtMs: number;
   readonly promises: Map<NodeId, PromiseMessage>;
   isAccepting: boolean;
+  /** The members that have accepted in the current ballot. */
+  readonly acceptors: Set<NodeId>;
 }
 
 /** Number of tries in the owner's ballot before a start continues with later ones. */
@@ -173,6 +175,7 @@ export class Proposer {
       retryAtMs: 0,
       promises: new Map(),
       isAccepting: false,
+      acceptors: new Set(),
     };
     this.#rounds.add(round);
     this.#prepare(round);
@@ -189,6 +192,7 @@ export class Proposer {
     round.ballot = promises.nextBallot(order.size, order.members.indexOf(id));
     round.retryAtMs = this.#retryAt(round.tries++, 0);
     round.promises.clear();
+    round.acceptors.clear();
     round.isAccepting = false;
     const held = [...iterateIndexes(open)].filter((index) => getContent(index).length > 0);
     const message: InstanceMessage = { kind: 'prepare', ballot: round.ballot, range: open, held };
@@ -294,10 +298,16 @@ export class Proposer {
     start.retryAtMs = this.#retryAt(0, 0);
   }
 
-  /** Called when members have accepted in this ballot. Returns whether that ends one of this member's rounds. */
-  hasEnded(ballot: number, range: InstanceRange): boolean {
+  /**
+   * Records that a member has accepted in this ballot. Returns whether one of this member's rounds has thereby won. It is not enough
+   * that its instances are decided, because a later ballot may have given them other values.
+   */
+  noteAccepted(from: NodeId, ballot: number, range: InstanceRange): boolean {
     const round = this.#findRound(ballot, range);
-    if (round === undefined || this.#undecided(range) !== undefined) return false;
+    if (round === undefined) return false;
+    round.acceptors.add(from);
+    if (round.acceptors.size * 2 <= this.#host.order.size || this.#undecided(range) !== undefined)
+      return false;
     this.#rounds.delete(round);
     return true;
   }

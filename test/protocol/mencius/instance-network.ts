@@ -86,6 +86,9 @@ export class InstanceNetwork {
       },
     });
     for (const [index, payload] of contents) node.instances.recover(index, payload, true);
+    // As in the core, an accepted no-op is known from its ballot alone.
+    for (let index = 1; index <= node.instances.promises.reach; index++)
+      if (!contents.has(index)) node.instances.recover(index, Buffer.alloc(0), true);
     const life = ++node.life;
     const tick = (): void => {
       if (node.life !== life) return;

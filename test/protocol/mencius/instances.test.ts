@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { InstanceMessage } from '../../../src/protocol/mencius/types.js';
 import { InstanceNetwork } from './instance-network.js';
 
 const HOUR_MS = 3_600_000;
@@ -233,6 +234,31 @@ describe('instances of which each has an owner', () => {
         expect(['', `v${index}`]).toContain(network.decide(index, 3));
       }
     }
+  });
+
+  it('are not announced as decided in a ballot that has lost against a later one', () => {
+    const network = new InstanceNetwork();
+    const sent: InstanceMessage[] = [];
+    network.filter = (_from, _to, message) => {
+      sent.push(message);
+      return false;
+    };
+    const deliver = (from: string, message: InstanceMessage): void =>
+      network.do('n1', (instances) => instances.step(from, message, network.nowMs));
+    const range = { from: 2, through: 2, step: 3 };
+    network.revoke('n1', 2);
+    network.pass(20);
+    const ballot = network.at('n1').promises.highestBallot;
+    deliver('n3', { kind: 'accept', ballot: ballot + 2, after: 0, range, values: [] });
+    deliver('n3', { kind: 'decided', ballot: ballot + 2, range });
+    // The owner has missed the later ballot, so it accepts its own value again.
+    const accepted = [{ index: 2, ballot: 0, payload: Buffer.from('revoked') }];
+    deliver('n2', { kind: 'promise', ballot, range, accepted, isPartial: false, revoking: [] });
+    deliver('n2', { kind: 'accepted', ballot, range });
+    network.pass(20);
+    expect(network.valueAt('n1', 2)).toBe('');
+    expect(sent.filter(({ kind }) => kind === 'accept')).toHaveLength(2);
+    expect(sent.filter(({ kind }) => kind === 'decided')).toEqual([]);
   });
 
   it('cost two thirds of the round trips of Paxos', () => {
