@@ -8,6 +8,7 @@
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import type { Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
+import { describeCountDifference } from './settings.js';
 import { firstShardMap, type StaticStoreFile } from './shard-map.js';
 import { listShardNodes, type ShardNode } from './shards.js';
 
@@ -16,24 +17,25 @@ export interface FoundingOptions {
   readonly self: NodeDescription;
   readonly file: StaticStoreFile;
   readonly onMap: (map: ClusterMap) => void;
+  /** Called in place of `onMap` if a founder has another number of shards. */
+  readonly onDifference: (hello: Hello, difference: string) => void;
 }
 
 export class Founding {
   readonly #options: FoundingOptions;
-  readonly #nodes: readonly ShardNode[];
-  readonly #heard = new Map<NodeId, NodeDescription>();
+  readonly #others: readonly ShardNode[];
+  readonly #heard = new Map<NodeId, Hello>();
   /** Why the nodes that have a map do not admit this one yet. */
   #readinessReason: string | undefined;
 
   constructor(options: FoundingOptions) {
     this.#options = options;
-    this.#nodes = listShardNodes(options.file.shards);
-    this.#heard.set(options.self.id, options.self);
+    this.#others = listShardNodes(options.file.shards).filter(({ id }) => id !== options.self.id);
   }
 
   /** Nodes of the file that have not introduced themselves yet. */
   get missing(): readonly ShardNode[] {
-    return this.#nodes.filter(({ id }) => !this.#heard.has(id));
+    return this.#others.filter(({ id }) => !this.#heard.has(id));
   }
 
   get readinessReason(): string | undefined {
@@ -41,10 +43,11 @@ export class Founding {
   }
 
   /** Handles the hello of another node, which has the same file or a compatible one. `map` is the sender's map. */
-  receive({ node, entryRefusal: rejection }: Hello, map: ClusterMap | undefined): void {
+  receive(hello: Hello, map: ClusterMap | undefined): void {
+    const { node, entryRefusal: rejection } = hello;
     const { self, file, onMap } = this.#options;
     if (map === undefined) {
-      if (this.#nodes.some(({ id }) => id === node.id)) this.#heard.set(node.id, node);
+      if (this.#others.some(({ id }) => id === node.id)) this.#heard.set(node.id, hello);
       this.beginIfComplete();
       return;
     }
@@ -59,7 +62,15 @@ export class Founding {
 
   beginIfComplete(): void {
     if (this.missing.length > 0 || this.#readinessReason !== undefined) return;
-    const { clusterName, file, onMap } = this.#options;
-    onMap(firstShardMap(clusterName, file, [...this.#heard.values()]));
+    const { clusterName, self, file, onMap, onDifference } = this.#options;
+    const hellos = [...this.#heard.values()];
+    // Only now is it certain that no store exists. The empty nodes of one that is being resharded may have either file.
+    for (const hello of hellos) {
+      const difference = describeCountDifference(file, hello.settings);
+      if (difference === undefined) continue;
+      onDifference(hello, difference);
+      return;
+    }
+    onMap(firstShardMap(clusterName, file, [self, ...hellos.map(({ node }) => node)]));
   }
 }

@@ -54,25 +54,28 @@ function decodeSettings(text: string): Settings | undefined {
 }
 
 /**
- * Describes a difference with its name, the key and both values. Returns undefined if the files are compatible. `isBeginning`
- * means that neither node has data, so neither file can be an older one. `leastShards` is the smallest number of shards that the
- * store has had; later shards may have other nodes than an older file lists.
+ * Describes a difference with its name, the key and both values. Returns undefined if the files are compatible. `leastShards`
+ * is the smallest number of shards that the store has had; later shards may have other nodes than an older file lists.
  */
 export function describeSettingsDifference(
   file: StaticStoreFile,
   text: string,
-  { isBeginning, leastShards }: { readonly isBeginning: boolean; readonly leastShards: number },
+  leastShards: number,
 ): string | undefined {
   const here = toSettings(file);
   const there = decodeSettings(text);
   if (there === undefined) return 'cluster.topology is static here and another one there';
   const difference = differenceBetween(here.shards.slice(0, leastShards), there.shards.slice(0, leastShards));
   if (difference !== undefined) return difference;
-  if (isBeginning && here.shards.length !== there.shards.length)
-    return `there are ${here.shards.length} shards here and ${there.shards.length} there`;
   for (const name of new Set([...Object.keys(here.buckets), ...Object.keys(there.buckets)])) {
     const [own = 'missing', other = 'missing'] = [here.buckets[name], there.buckets[name]];
     if (own !== other) return `bucket '${name}' is ${own} here and ${other} there`;
   }
   return here.users === there.users ? undefined : `users are ${here.users} here and ${there.users} there`;
+}
+
+/** Describes a difference in the numbers of shards, which only the founders of a store must agree on. */
+export function describeCountDifference({ shards }: StaticStoreFile, text: string): string | undefined {
+  const count = decodeSettings(text)?.shards.length;
+  return count === shards.length ? undefined : `there are ${shards.length} shards here and ${count} there`;
 }

@@ -100,6 +100,7 @@ export class StaticTopology implements Topology {
       self,
       file: this.#file,
       onMap: (map) => host.onMap(map),
+      onDifference: (hello, difference) => this.#refuse(hello, `the files differ: ${difference}`),
     });
     this.#planHolders = new PlanHolders(self.id, host.logger);
     const refuse = (subject: Parameters<typeof staticChangeError>[0]) => (): Promise<never> =>
@@ -241,12 +242,10 @@ export class StaticTopology implements Topology {
     const { known, cluster } = this.#host;
     const { current } = known;
     const theirs = hello.map === '' ? undefined : decodePeerMap(Buffer.from(hello.map, 'utf8'));
+    const leastShards = Math.min(...[current, theirs].flatMap((map) => map?.shardCounts ?? []));
     const difference =
       hello.clusterName === cluster.name
-        ? describeSettingsDifference(this.#file, hello.settings, {
-            isBeginning: current === undefined && theirs === undefined,
-            leastShards: Math.min(...[current, theirs].flatMap((map) => map?.shardCounts ?? [])),
-          })
+        ? describeSettingsDifference(this.#file, hello.settings, leastShards)
         : `cluster.name is ${cluster.name} here and ${hello.clusterName} there`;
     if (difference !== undefined) return this.#refuse(hello, `the files differ: ${difference}`);
     if (current === undefined) this.#founding.receive(hello, theirs);

@@ -143,6 +143,33 @@ test('nodes whose files differ refuse each other and say where', async () => {
   );
 });
 
+test('nodes whose files have different numbers of shards begin no store', async () => {
+  const world = new NodeWorld('other counts', 3);
+  await world.start(0, { shards: shardsOn([0, 1]) });
+  const other = await world.start(1, { shards: shardsOn([0, 1], [2]) });
+  await world.until('the node that has met all of its file has ended', () => world.failures.has(0));
+  expect(String(world.failures.get(0))).toContain('there are 1 shards here and 2 there');
+  expect(other.status.map()).toBeUndefined();
+});
+
+test('a replica that has lost its disk and a new shard both wait for the store, although their files differ', async () => {
+  const world = new NodeWorld('empty during a doubling', 3);
+  const [old, doubled] = [{ shards: shardsOn([0, 1]) }, { shards: shardsOn([0, 1], [2]) }];
+  const primary = await world.start(0, old);
+  await world.start(1, old);
+  await world.until('it serves', () => primary.status.ready());
+  world.crash(1);
+  world.machines[1]!.disk.wipe();
+  world.contents[1]!.wipe();
+  await world.settled(primary.admin.shards.reshard(doubled.shards));
+  world.separate([0], [1, 2]);
+  const empty = [await world.start(1, old), await world.start(2, doubled)];
+  await world.pass(2000);
+  expect([...world.failures]).toEqual([]);
+  world.fabric.healAll();
+  await world.until('both serve', () => empty.every(({ status }) => status.state().phase === 'serving'));
+});
+
 test('a store of two shards becomes one of four while it is written', async () => {
   restoreLimits = changeLimits({ maxMigratingSlots: 512 });
   const world = new NodeWorld('reshard', 4);
