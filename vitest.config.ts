@@ -50,6 +50,8 @@ const IN_PROCESS = {
 /** These tests may get hardly any processor time until the full tier has ended. Their own deadlines are in virtual time. */
 const VIRTUAL = {
   ...IN_PROCESS,
+  // Each full collection discards the compiled code that refers to the nodes of finished tests.
+  execArgv: [...SHARED.execArgv, '--initial-old-space-size=1024', '--no-flush-bytecode'],
   setupFiles: [...IN_PROCESS.setupFiles, 'test/support/setup/low-priority.ts'],
   testTimeout: 6 * HANG_TIMEOUT_MS,
   hookTimeout: 6 * HANG_TIMEOUT_MS,
