@@ -78,16 +78,12 @@ describe('a write of a key in an eventual bucket', () => {
     const { client, ...server } = await openEventual();
     const { node } = server;
     pipeline(client, 'MGET left right', 'MSET other 1 right 2', 'DBSIZE', 'SET new 1');
-    await until(() => node.held.length === 1, 'the first read');
-    await settle(server);
-    expect(underWay(node)).toEqual(['mget left right']);
-    node.release();
-    await until(() => node.held.length === 2, 'the write and the count');
-    await settle(server);
-    expect(underWay(node)).toEqual(['mset other 1 right 2', 'dbsize']);
-    node.release();
-    await until(() => node.held.length === 1, 'the last write');
-    node.release();
+    for (const request of ['mget left right', 'mset other 1 right 2', 'dbsize', 'set new 1']) {
+      await until(() => node.held.length > 0, request);
+      await settle(server);
+      expect(underWay(node)).toEqual([request]);
+      node.release();
+    }
     expect(await client.replies(4)).toEqual([[null, null], 'OK', 2, 'OK']);
   });
 
