@@ -189,7 +189,8 @@ export class MenciusCore implements LogCore, SharedLog {
   #recoverInstances(promises: Promises, former?: Instances): Instances {
     const instances = this.#makeInstances(promises);
     for (let index = this.#decided + 1; index <= this.#log.last; index++)
-      if (former !== undefined) instances.recover(index, former.getContent(index), true);
+      if (former !== undefined)
+        instances.recover(index, former.getContent(index), !former.isUnwritten(index));
       else instances.recover(index, this.#log.readPayload(index), this.#log.isCertain(index));
     // Accepted no-ops do not extend the log, but a later round must hear of them.
     for (let index = Math.max(this.#decided, this.#log.last) + 1; index <= promises.reach; index++)

@@ -247,6 +247,11 @@ export class Instances {
     return this.#instances.get(index)?.payload ?? NO_OP;
   }
 
+  /** Returns whether the content of this instance has changed since the last `takeChanges`. */
+  isUnwritten(index: number): boolean {
+    return this.#changed.has(index);
+  }
+
   /** Returns whether damage has left this instance with competing outcomes. */
   isContested(index: number): boolean {
     return this.#proposer.contested.has(index);

@@ -94,6 +94,23 @@ describe('a log with Mencius', () => {
     expect(textsOf(network)).toEqual(['before']);
   });
 
+  it('writes a value that it has learned just before a snapshot with other voters', () => {
+    const network = new CoreNetwork();
+    const node = network.at('n1');
+    const learn = (index: number): void => {
+      const values = [{ index, payload: Buffer.from(`value ${index}`) }];
+      const part = { kind: 'chosen', range: { from: index, through: index, step: 1 }, values } as const;
+      node.core.step('n2', { kind: 'parts', order: 0, done: 0, parts: [part] }, network.nowMs);
+    };
+    network.filter = () => false;
+    learn(20);
+    network.pass(50);
+    learn(17);
+    node.core.restore(10, 1, { voters: ['n1', 'n2', 'n4'], outgoing: [], learners: [] });
+    const written = node.core.takeEffects().entries.find(({ index }) => index === 17);
+    expect(written?.payload.toString()).toBe('value 17');
+  });
+
   it('answers reads at every member with all that was acknowledged before, and writes nothing for them', () => {
     const network = new CoreNetwork();
     for (const id of network.ids) network.write(id, `by ${id}`);
