@@ -4,7 +4,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { encodeCommand, RespError, textOf } from '../../support/resp-socket.js';
-import { openServer, until } from './test-server.js';
+import { openServer, openSpreadServer, until } from './test-server.js';
 
 describe('pipelined requests', () => {
   it('are answered in their order when the node completes them in another', async () => {
@@ -83,18 +83,21 @@ describe('pipelined requests', () => {
     expect(await client.replies(4)).toEqual(['1', ['a'], 'OK', null]);
   });
 
-  it.each(['FLUSHDB', 'FLUSHALL', 'DBSIZE'])(
+  it.each(['FLUSHDB', 'FLUSHALL', 'DBSIZE', 'SCRIPT FLUSH', 'SCAN 0'])(
     'send %s only when the earlier writes are answered',
     async (name) => {
-      const { node, connect } = await openServer();
+      const { node, connect } = await openSpreadServer();
       const client = await connect();
       node.holding = true;
-      client.write(Buffer.concat([encodeCommand('SET', 'a', '1'), encodeCommand(name)]));
+      client.write(Buffer.concat([encodeCommand('SET', 'a', '1'), encodeCommand(...name.split(' '))]));
       await until(() => node.held.length > 0, 'the write');
       expect(node.held.map(({ request }) => request.definition.name)).toEqual(['set']);
       node.holding = false;
       node.release();
-      expect(await client.replies(2)).toEqual(['OK', name === 'DBSIZE' ? 1 : 'OK']);
+      expect(await client.replies(2)).toEqual([
+        'OK',
+        { DBSIZE: 1, 'SCAN 0': expect.any(Array) }[name] ?? 'OK',
+      ]);
     },
   );
 

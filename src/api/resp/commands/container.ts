@@ -25,6 +25,7 @@ interface ContainerOptions {
   readonly summary: string;
   readonly flags: ConnectionCommand['flags'];
   readonly inTransaction: InTransaction;
+  readonly followsWrites?: boolean;
   readonly subcommands: readonly RunnableSubcommand[];
   /** What the command does without a subcommand. If this is absent, a subcommand is required. */
   readonly bare?: (client: ClientSession, server: ServerState) => Reply;
@@ -68,6 +69,7 @@ export function container(options: ContainerOptions): ConnectionCommand {
     since: options.since,
     summary: options.summary,
     inTransaction: options.inTransaction,
+    followsWrites: options.followsWrites === true,
     subcommands: options.subcommands,
     checkSubcommand(args) {
       const found = find(args);

@@ -73,6 +73,10 @@ const NO_BUCKET: BucketDescription = {
 
 const NO_ARGS: readonly Buffer[] = [];
 
+function spansSlots({ scope }: CommandDefinition, bucket: ClientSession['bucket']): boolean {
+  return scope === 'all-groups' || (scope === 'cursor' && bucket.slot === undefined);
+}
+
 export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, PausedClient {
   readonly session: ClientSession;
   readonly gate: ConnectionGate;
@@ -335,12 +339,12 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
       return;
     }
     if (definition.isWrite) session.lastWrittenKey = findFirstKey(definition, args) ?? session.lastWrittenKey;
+    // Leaders keep the order only within a slot, so a command on many could overtake a write that has to be sent again.
+    if (this.pendingWrites > 0 && spansSlots(definition, session.bucket)) {
+      this.#deferredEntry = entry;
+      return;
+    }
     if (definition.scope === 'all-groups') {
-      // Leaders keep the order only within a slot, so this command could overtake a write that has to be sent again.
-      if (this.pendingWrites > 0) {
-        this.#deferredEntry = entry;
-        return;
-      }
       // Run these one at a time: a flush of eventual buckets takes a different path than later commands, and several concurrent
       // KEYS would delay all clients.
       this.#replyLater(entry, args, this.request(definition, args, session.readConsistency));

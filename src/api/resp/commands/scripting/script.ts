@@ -13,6 +13,7 @@ const NOT_BUSY = new ErrorReply('WRONG_ARGUMENTS', 'NOTBUSY No scripts in execut
 
 export const script = container({
   name: 'script',
+  followsWrites: true,
   category: 'scripting',
   since: '2.6.0',
   summary: 'Manages the script cache.',
