@@ -171,12 +171,16 @@ export class FeedSource {
   }
 
   #read(logNumber: number, request: FeedRequest): FeedResponse {
-    return this.#time.run(() => this.#buildResponse(logNumber, request));
+    const replica = this.#replica(logNumber);
+    let response = toRejection(request.number, 'refused');
+    // A snapshot reads the store, which may be damaged.
+    replica?.guard(() => {
+      response = this.#time.run(() => this.#buildResponse(replica, request));
+    });
+    return response;
   }
 
-  #buildResponse(logNumber: number, { number, bucketId, after, recordsFrom }: FeedRequest): FeedResponse {
-    const replica = this.#replica(logNumber);
-    if (replica === undefined) return toRejection(number, 'refused');
+  #buildResponse(replica: DataReplica, { number, bucketId, after, recordsFrom }: FeedRequest): FeedResponse {
     const { machine } = replica;
     const { feed } = machine;
     noteAppliedTerm(replica);

@@ -196,3 +196,20 @@ test.each(['/data/starts.json', '/data/newest-map.json'])(
     expect(await world.run(node, ['GET', 'key'])).toBe('old');
   },
 );
+
+test('a damaged page in the snapshot of a watch fails the node, and throws nothing into its event loop', async () => {
+  const { world, node, lifecycle } = await startCluster(1);
+  const damage = new QuoinError('CHECKPOINT_DAMAGED', 'a page is damaged');
+  for (const { machine } of lifecycle.parts.logs.allData())
+    vi.spyOn(machine, 'snapshotRecords')
+      .mockReturnValueOnce({ records: [], nextKeyHash: 1 })
+      .mockReturnValueOnce(undefined)
+      .mockImplementation(() => {
+        throw damage;
+      });
+  const watch = node.data.watch(node.data.bucketByName('default')!, Buffer.alloc(0), '0', () =>
+    queueMicrotask(() => world.failures.has(0) || watch.take()),
+  );
+  await world.until('the node has failed', () => world.failures.has(0));
+  expect(world.failures.get(0)).toMatchObject({ code: 'CHECKPOINT_DAMAGED' });
+});
