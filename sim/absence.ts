@@ -2,6 +2,7 @@
 import { getVoters } from '../src/cluster/map.js';
 import { MenciusCore } from '../src/protocol/mencius/core.js';
 import { decodeState } from '../src/protocol/mencius/durable-state.js';
+import type { Forgotten } from '../src/protocol/mencius/promises.js';
 import { GroupState } from '../src/wal/group-state.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
@@ -26,6 +27,26 @@ export function canSpareNode(
   return logFaults === 0 || (replication !== 'mencius' && secondReplication !== 'mencius');
 }
 
+/** Lists the Mencius members that still lack something after damage. Their nodes are ready before those instances are decided. */
+function listRecovering({ monitor }: SimulatedCluster): { node: ClusterNode; forgotten: Forgotten }[] {
+  return monitor.replicas.flatMap(({ node, replica: { core, groupLog } }) => {
+    if (!(core instanceof MenciusCore && groupLog instanceof GroupState)) return [];
+    const { forgotten } = decodeState(groupLog.hardState);
+    return forgotten === undefined ? [] : [{ node, forgotten }];
+  });
+}
+
+/** Returns whether each Mencius entry keeps a copy. Nodes never lose the same single entries, but lost segments can have any. */
+export function mayDamageLog(
+  cluster: SimulatedCluster,
+  victim: ClusterNode,
+  losesSegments: boolean,
+): boolean {
+  return listRecovering(cluster).every(
+    ({ node, forgotten }) => node === victim || (!losesSegments && forgotten.damaged !== undefined),
+  );
+}
+
 /**
  * Returns whether Mencius logs survive any loss in this node's log, or that of its disk. Random damage can take a member's last hard
  * state, or an entry whose other copy was on the lost disk. A Raft node then waits before its start, where the simulator undoes the
@@ -37,13 +58,9 @@ export function mayForgetPromises(
   what: 'log' | 'disk',
 ): boolean {
   const { nodes, damage, monitor } = cluster;
-  const members = monitor.replicas.filter(({ replica }) => replica.core instanceof MenciusCore);
-  if (members.length === 0 || (what === 'log' && !nodes.some((node) => damage.has(node, 'disk'))))
-    return true;
-  // A node is ready before the instances that it may have forgotten are decided.
-  const recovering = members.flatMap(({ node, replica: { groupLog } }) =>
-    groupLog instanceof GroupState && decodeState(groupLog.hardState).forgotten !== undefined ? [node] : [],
-  );
+  const hasMencius = monitor.replicas.some(({ replica }) => replica.core instanceof MenciusCore);
+  if (!hasMencius || (what === 'log' && !nodes.some((node) => damage.has(node, 'disk')))) return true;
+  const recovering = listRecovering(cluster).map(({ node }) => node);
   const forgetful = nodes.filter(
     (node) =>
       node === victim || damage.has(node, 'log') || damage.has(node, 'disk') || recovering.includes(node),

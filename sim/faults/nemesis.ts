@@ -3,7 +3,7 @@
  * of fault has its own timer and its own generator, so that one does not affect another.
  */
 import { getVoters } from '../../src/cluster/map.js';
-import { mayForgetPromises } from '../absence.js';
+import { mayDamageLog, mayForgetPromises } from '../absence.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
@@ -252,7 +252,7 @@ export class Nemesis {
     const victims = random.shuffle(running).slice(0, random.pick([1, 1, 2, nodes.length]));
     const isMuch = victims.length === 1 && random.chance(0.6);
     for (const node of victims) {
-      if (!maySpareNode(this.#cluster, node)) continue;
+      if (!maySpareNode(this.#cluster, node) || !mayDamageLog(this.#cluster, node, isMuch)) continue;
       this.counters.rottenLogs++;
       this.#cluster.rot(node, isMuch ? random : undefined);
       this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));
