@@ -25,6 +25,7 @@ interface ObservedRun {
 export class ScheduleApplication implements Application {
   readonly #world: ApplicationWorld;
   readonly #runs: Record<RunMode, ObservedRun[]> = { 'at-least-once': [], 'at-most-once': [] };
+  readonly #starts: { readonly instance: ApplicationInstance; readonly atMs: number }[] = [];
 
   constructor(world: ApplicationWorld) {
     this.#world = world;
@@ -33,6 +34,7 @@ export class ScheduleApplication implements Application {
   start(instance: ApplicationInstance): ApplicationOperation {
     const world = this.#world;
     const startedAtMs = world.nowMs;
+    this.#starts.push({ instance, atMs: startedAtMs });
     for (const runs of MODES)
       instance.bucket.once(`app:${runs}`, TIMES, (run) => this.#run(instance, runs, run), {
         runs,
@@ -83,7 +85,9 @@ export class ScheduleApplication implements Application {
     if (same !== undefined && (mode === 'at-most-once' || world.isCalmSince(same.startedAtMs, TTL_MS)))
       instance.require(false, 'schedules', `the ${mode} job runs twice for ${timeMs}`);
     const { crashedAtMs = startedAtMs } = runs.at(-1) ?? {};
-    const isOverdue = startedAtMs - crashedAtMs > REPEATED_WITHIN_MS;
+    // All instances may have been dead for a while.
+    const aliveSinceMs = this.#starts.find((start) => start.instance.isAlive)?.atMs ?? 0;
+    const isOverdue = startedAtMs - Math.max(crashedAtMs, aliveSinceMs) > REPEATED_WITHIN_MS;
     if (mode === 'at-least-once' && isOverdue && world.isCalmSince(crashedAtMs + DYING_MS, TTL_MS))
       instance.require(
         false,
