@@ -103,7 +103,7 @@ export class MenciusCore implements LogCore, SharedLog {
   #yieldsToOthers = false;
   #lastTickMs: number;
   #beatMs: number | undefined;
-  /** The decided index at the last two heartbeats: a learner that has reached it has caught up. */
+  /** The decided index at the last two heartbeats: a member that has reached it has caught up. */
   #decidedAtBeat = 0;
   #decidedBeforeBeat = 0;
   #configurationChanged = false;
@@ -163,6 +163,7 @@ export class MenciusCore implements LogCore, SharedLog {
       instances: () => this.#instances,
       getDoneIndex: (member) => (member === id ? this.#done : this.#instances.getDoneIndex(member)),
       accepts: () => this.accepts,
+      electionTimeoutMs,
       startRead: () => this.#reads.request(OWN_READ, this.#nowMs),
     });
     this.#reads = new MenciusReads({
@@ -350,6 +351,7 @@ export class MenciusCore implements LogCore, SharedLog {
   #beat(): void {
     this.#decidedBeforeBeat = this.#decidedAtBeat;
     this.#decidedAtBeat = this.#committable;
+    this.#memberChanges.noteDone(this.#done, this.#nowMs);
     this.#outbox.sendWaiting();
     // A member whose disk hangs would delay the others: they continue better without it.
     if (!this.isVoter || this.#isStuck) return;
@@ -798,7 +800,11 @@ export class MenciusCore implements LogCore, SharedLog {
       if (this.#liveness.isAlive(member)) activePeers.add(member);
       if (member === id || isChanging) continue;
       const done = this.#instances.getDoneIndex(member);
-      matchIndexes.set(member, done >= this.#decidedBeforeBeat ? Math.max(done, this.#committable) : done);
+      const hasCaughtUp =
+        done >= this.#decidedBeforeBeat ||
+        (learners.includes(member) &&
+          done >= Math.max(this.#memberChanges.learnersTarget, this.#configurations.latestIndex));
+      matchIndexes.set(member, hasCaughtUp ? Math.max(done, this.#committable) : done);
     }
     return {
       role: this.#role,

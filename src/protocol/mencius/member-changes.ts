@@ -19,6 +19,7 @@ export interface MemberChangesHost {
   /** The last instance up to which the member has finished everything, durably. */
   readonly getDoneIndex: (member: NodeId) => number;
   readonly accepts: () => boolean;
+  readonly electionTimeoutMs: number;
   /** Starts a linearizable read of the log. When it completes, this member knows of all changes and calls `confirmed`. */
   readonly startRead: () => void;
 }
@@ -27,12 +28,24 @@ export class MemberChanges {
   readonly #host: MemberChangesHost;
   /** The index of this member's undecided entry that changes the members, or 0 if there is none. */
   changing = 0;
+  /**
+   * What this member had done one or two election timeouts ago. A learner fetches and reports only after heartbeats, so under load it
+   * never has all instances, and counts as caught up at this index.
+   */
+  learnersTarget = Number.POSITIVE_INFINITY;
+  #nextTarget = { index: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
   #relieved: { readonly boundary: number; readonly voters: readonly NodeId[] } | undefined;
   #knownSinceMs = Number.NEGATIVE_INFINITY;
   #requestedMs = Number.NEGATIVE_INFINITY;
 
   constructor(host: MemberChangesHost) {
     this.#host = host;
+  }
+
+  noteDone(index: number, nowMs: number): void {
+    if (nowMs - this.#nextTarget.atMs < this.#host.electionTimeoutMs) return;
+    this.learnersTarget = this.#nextTarget.index;
+    this.#nextTarget = { index, atMs: nowMs };
   }
 
   checkChange({ voters, learners }: GroupMembers): ChangeRejection | undefined {

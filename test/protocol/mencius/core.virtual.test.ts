@@ -111,6 +111,19 @@ describe('a log with Mencius', () => {
     expect(written?.payload.toString()).toBe('value 17');
   });
 
+  it('makes a learner with a slow disk a voter while writes never pause', () => {
+    const network = new CoreNetwork({ spares: 1, syncMs: 15, latencyMs: () => 10 });
+    const keepWriting = (): void => {
+      for (const id of ['n1', 'n2']) network.propose(id, `${id} at ${network.nowMs}`);
+      network.later(5, keepWriting);
+    };
+    keepWriting();
+    network.pass(500);
+    network.wanted = ['n1', 'n2', 'n4'];
+    network.pass(3000);
+    expect(network.at('n1').core.status().configuration.voters).toContain('n4');
+  });
+
   it('answers reads at every member with all that was acknowledged before, and writes nothing for them', () => {
     const network = new CoreNetwork();
     for (const id of network.ids) network.write(id, `by ${id}`);
