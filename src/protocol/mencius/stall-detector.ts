@@ -133,7 +133,13 @@ export class StallDetector {
     this.#requestAtMs = nowMs + heartbeatIntervalMs;
     const from = decided() + 1;
     const known = Math.min(instances().getDoneIndex(member), decided() + MAX_REQUESTED_INSTANCES, horizon());
-    instances().requestValues(member, { from, through: Math.max(from, known), step: 1 });
+    // A member that is not ahead may alone know a long run of its own instances, if the news of its skips was lost.
+    const { order } = instances();
+    const owned =
+      known < from && order.size > 0 && order.getOwner(from) === member
+        ? order.findOwnedRange(member, decided(), horizon())
+        : undefined;
+    instances().requestValues(member, owned ?? { from, through: Math.max(from, known), step: 1 });
   }
 
   /** Requests further instances from a member that has just responded, if it has more. */

@@ -124,6 +124,18 @@ describe('a log with Mencius', () => {
     expect(network.at('n1').core.status().configuration.voters).toContain('n4');
   });
 
+  it('learns a long run of skips at once, if only their owners know them', () => {
+    const network = new CoreNetwork({ latencyMs: () => 5 });
+    network.write('n1', 'before');
+    network.filter = (_from, _to, message) => message.kind === 'heartbeat';
+    for (let number = 0; number < 80; number++) network.propose('n1', `write ${number}`);
+    network.pass(100);
+    network.filter = () => true;
+    network.until('all writes are applied', () => textsOf(network).length === 81, 5 * ELECTION_TIMEOUT_MS);
+    network.agree();
+    expect(textsOf(network).at(-1)).toBe('write 79');
+  });
+
   it('answers reads at every member with all that was acknowledged before, and writes nothing for them', () => {
     const network = new CoreNetwork();
     for (const id of network.ids) network.write(id, `by ${id}`);
