@@ -9,6 +9,7 @@ import { ErrorReply } from '../../../src/keyspace/reply.js';
 import { ClockFile } from '../../../src/node/directory/clock-file.js';
 import { DirectoryFiles } from '../../../src/node/directory/directory-files.js';
 import { NodeLifecycle } from '../../../src/node/lifecycle.js';
+import { Introductions } from '../../../src/peers/introductions.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 
 const FAILURE = new QuoinError('DISK_FAILED', 'input/output error');
@@ -212,4 +213,15 @@ test('a damaged page in the snapshot of a watch fails the node, and throws nothi
   );
   await world.until('the node has failed', () => world.failures.has(0));
   expect(world.failures.get(0)).toMatchObject({ code: 'CHECKPOINT_DAMAGED' });
+});
+
+test('a start rejects if the node fails while it probes its former address', async () => {
+  const { world } = await startCluster(3);
+  world.crash(0);
+  const open = vi.spyOn(NodeLifecycle.prototype, 'open').mockClear();
+  const probe = vi.spyOn(Introductions.prototype, 'probe');
+  const starting = world.start(0, { ports: { resp: 7001, http: 8001, grpc: 9002 } });
+  await world.until('it probes', () => probe.mock.calls.length > 0);
+  (open.mock.contexts[0] as NodeLifecycle).fail(FAILURE);
+  await expect(world.settled(starting)).rejects.toBe(FAILURE);
 });
