@@ -6,11 +6,13 @@
  * Both releases are the current code; the older one supports one level less. In these runs `DECRBY` also belongs to the newer
  * release, and the checks here stand in for an older node that does not know it.
  */
+
 import { QuoinError } from '../../src/base/errors.js';
 import { getLevel, HIGHEST_LEVEL, type Release, THIS_RELEASE } from '../../src/base/levels.js';
 import { commandById } from '../../src/commands/registry.js';
 import { decrby } from '../../src/commands/string/decrby.js';
 import type { LogEntry } from '../../src/protocol/log-core.js';
+import { toGroupId } from '../../src/replication/log/log-protocol.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import { BatchCursor } from '../../src/store/machine/batch.js';
 import { isSlotEntry } from '../../src/store/slots/slot-entries.js';
@@ -193,7 +195,12 @@ export class Updates {
   get isOver(): boolean {
     if (this.#everyMs === 0) return true;
     const maps = this.#cluster.nodes.map(({ server }) => getLevel(server?.status.map() ?? {}));
-    return [...maps, ...this.#logLevels.values()].every((level) => level === NEWER_LEVEL);
+    // A group that has been removed keeps the level that it had then.
+    const groups = new Set(
+      this.#cluster.nodes.flatMap(({ server }) => server?.status.map()?.groups.map(({ id }) => id) ?? []),
+    );
+    const logs = [...this.#logLevels].flatMap(([log, level]) => (groups.has(toGroupId(log)) ? [level] : []));
+    return [...maps, ...logs].every((level) => level === NEWER_LEVEL);
   }
 
   /** Describes the state for the message of a failed run. */
