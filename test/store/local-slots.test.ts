@@ -70,6 +70,16 @@ describe('the copy of a slot', () => {
     expect(getState(member)).toBe('current');
   });
 
+  test('is current again when the log has reached it with empty entries', () => {
+    const member = createOwner();
+    sendRecords(createOwner('new'), member);
+    member.machine.transfers.setSlotReflects(SLOT, member.index + 2);
+    member.apply(Buffer.alloc(0));
+    expect(getState(member)).toBe('ahead');
+    member.apply(Buffer.alloc(0));
+    expect(getState(member)).toBe('current');
+  });
+
   test('reflects what its sender has applied, even if the sender of the metadata was further ahead', () => {
     const [leader, sender, member] = [createOwner(), createOwner(), createOwner()];
     leader.machine.transfers.setSlotReflects(SLOT, leader.index + 1);

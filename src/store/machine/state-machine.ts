@@ -315,7 +315,11 @@ class StateMachine implements GroupStateMachine {
 
   apply(index: number, payload: Buffer, collectReplies: boolean): Reply[] {
     const replies: Reply[] = [];
-    if (payload.length === 0) return replies;
+    if (payload.length === 0) {
+      // A slot that is ahead serves no script, and a quiet log may get no other entry that would end that.
+      if (this.#held.reach(index + 1)) this.#sessions.clearSnapshotOutcomes();
+      return replies;
+    }
     invariant(index > this.#index, 'entries are applied in order');
     this.#index = index;
     this.#isCollectingReplies = collectReplies;
