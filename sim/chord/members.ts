@@ -72,7 +72,7 @@ export class RingMembers {
   }
 
   #change(): void {
-    const { damage, nodes } = this.#cluster;
+    const { damage, nodes, power } = this.#cluster;
     const members = nodes.filter((node) => !this.#states.has(node));
     const outside = nodes.filter((node) => this.#states.get(node) === 'outside');
     if (outside.length > 0 && this.#random.chance(0.5)) this.#join(this.#random.pick(outside));
@@ -83,7 +83,7 @@ export class RingMembers {
       // A dead or leaving node stays a replica until others hold its data, and damage counts until it is repaired.
       const holders = nodes.filter((other) => this.#states.get(other) !== 'outside');
       const isThin = holders.some((other) => this.#states.get(other) === 'dead' || !damage.isSound(other));
-      if (isThin || this.#random.chance(0.5)) this.#dismiss(node);
+      if (isThin || power.isOtherWeak(node) || this.#random.chance(0.5)) this.#dismiss(node);
       else this.#die(node);
     }
   }
