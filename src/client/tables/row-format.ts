@@ -100,7 +100,7 @@ export class RowFormat {
       (field, at) => indexed[at] !== toKeyScalar((value as StoredFields)[field]),
     ))
       warn(
-        `table '${name}': a row stores the field ${field} otherwise than the schema reads it, so ${
+        `table '${name}': the schema changes the stored value of the field ${field} when it reads a row, so ${
           key.includes(field)
             ? 'its primary key misses it; rewrite() cannot change a key, so delete the row and set it again'
             : 'an index misses it and may take duplicates; call rewrite(), or raise the option version and call prepare()'

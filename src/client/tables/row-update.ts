@@ -26,7 +26,7 @@ type Path = readonly (string | number)[];
 /** Resolves to the schema's output, or to undefined if the schema rejects the input. */
 type Parse = (input: unknown) => Promise<object | undefined>;
 
-/** A part that the callback has left alone, and that is stored otherwise than it is read. */
+/** A part that the callback has left alone, and whose stored form differs from what the schema returns. */
 interface UnchangedPart extends RowOrigin {
   readonly parent: object;
   readonly path: Path;

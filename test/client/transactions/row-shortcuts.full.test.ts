@@ -106,7 +106,7 @@ test('a read warns of a stale row although upgrade changes the parsed row in pla
     upgrade: (row) => Object.assign(row, { mail: 'ada' }),
   });
   expect(await users.get(1)).toEqual({ id: 1, mail: 'ada' });
-  expect([...warnings]).toEqual([expect.stringContaining('stores the field mail otherwise')]);
+  expect([...warnings]).toEqual([expect.stringContaining('the stored value of the field mail')]);
 });
 
 test('a number in a key has the bits of its double, flipped so that they sort', () => {
