@@ -20,6 +20,6 @@ export function listAdvice({ nodes, groups, buckets }: ClusterStatus): string[] 
   if (bucket === undefined) return [];
   const name = String(bucket.name);
   return [
-    `bucket ${name} keeps ${busiest.id} busy all the time, because one group has all its keys. Spread over all groups it would be faster: restore a backup of it into a bucket with \`--keys spread\``,
+    `bucket ${name} keeps ${busiest.id} busy all the time, because one group has all its keys. Unless it has tables or queues, it would be faster with its keys in all groups: restore a backup of it into a bucket with \`--keys spread\``,
   ];
 }
