@@ -9,7 +9,7 @@ import {
   recordEnd,
   SEGMENT_HEADER_BYTES,
 } from './format.js';
-import { recoverSalt } from './scan.js';
+import { findLaterBatch, recoverSalt } from './scan.js';
 
 const readSalt = (bytes: Buffer): number | undefined => decodeSegmentHeader(bytes)?.salt;
 
@@ -50,9 +50,11 @@ export function mergeSegments(one: Buffer, other: Buffer): MergedSegment | undef
     compare(at, end);
     at = end;
   }
-  // After the last batch, one copy may have the beginning of another. A copy whose disk was full may have ended earlier.
+  // After the last batch, one copy may have the beginning of another. A copy whose disk had failed may have ended earlier, and
+  // must not erase the batches behind a damaged header in the other one.
+  const hasEnded = at >= copies[0]!.tail && findLaterBatch(other, at, -1, salt) !== undefined;
   merged.fill(0, at);
-  (at < one.length ? one : other).copy(merged, at, at);
+  (hasEnded || at >= one.length ? other : one).subarray(at).copy(merged, at);
   return { bytes: merged, damagedRegions };
 }
 

@@ -11,6 +11,7 @@ import { DISK_TIMEOUT_MS, MirroredDisk, SIDES } from '../../src/recovery/mirror/
 import { reconcile } from '../../src/recovery/mirror/reconcile.js';
 import { newestCopy, StoreCopy } from '../../src/recovery/mirror/store-copy.js';
 import { writeEndMarker } from '../../src/wal/end-marker.js';
+import { mergeSegments } from '../../src/wal/merge-segments.js';
 import { openLog } from '../../src/wal/write-ahead-log.js';
 import { memoryDisk } from '../engine/support/machine.js';
 import { ManualClock, quietDisk } from '../support/fakes/manual-env.js';
@@ -71,29 +72,50 @@ test.each(SIDES)('goes on without the %s while that fails, and catches it up', a
   expect(disk.bytes(`/mirror/${SEGMENT}`).includes('entry 4')).toBe(true);
 });
 
-test.each(SIDES)('a start completes a segment that could not grow on the full disk of the %s', (side) => {
+test.each(SIDES.flatMap((side) => [4096, 0].map((fillBytes) => [side, fillBytes] as const)))(
+  'a start completes a segment that could not grow on the full disk of the %s, from one that ends with %i zeros',
+  (side, fillBytes) => {
+    const clock = new ManualClock();
+    const disk = new FaultyDisk();
+    const log = openLog(disk, clock, '/data/log', { syncStrategy: 'background', fillBytes });
+    for (let index = 1; index <= 3; index++) {
+      log.append(1, [{ index, term: 1, payload: Buffer.from(`entry ${index}`) }]);
+      log.commit(() => {});
+      for (let tick = 0; tick < 10; tick++) {
+        clock.run();
+        disk.completeSync();
+      }
+    }
+    const whole = disk.bytes(`/data/${SEGMENT}`);
+    const stopped = quietDisk();
+    for (const directory of Object.values(DIRECTORIES)) {
+      stopped.makeDirectory(`${directory}/log`);
+      stopped.replace(`${directory}/node.json`, sealJson({ incarnation: 'one' }));
+      stopped.replace(`${directory}/${SEGMENT}`, whole);
+    }
+    stopped.replace(`${DIRECTORIES[side]}/${SEGMENT}`, whole.subarray(0, whole.indexOf('entry 2')));
+    expect(reconcile({ disk: stopped, logger: SILENT_LOGGER, directories: DIRECTORIES })).toBe(0);
+    for (const directory of Object.values(DIRECTORIES))
+      expect(stopped.read(`${directory}/${SEGMENT}`).equals(whole)).toBe(true);
+  },
+);
+
+test.each(SIDES)('a start keeps the batches behind a damaged header that the %s has missed', (side) => {
   const clock = new ManualClock();
   const disk = new FaultyDisk();
   const log = openLog(disk, clock, '/data/log', { syncStrategy: 'background' });
-  for (let index = 1; index <= 3; index++) {
+  const [stale, , whole] = [1, 2, 3].map((index) => {
     log.append(1, [{ index, term: 1, payload: Buffer.from(`entry ${index}`) }]);
     log.commit(() => {});
     for (let tick = 0; tick < 10; tick++) {
       clock.run();
       disk.completeSync();
     }
-  }
-  const whole = disk.bytes(`/data/${SEGMENT}`);
-  const stopped = quietDisk();
-  for (const directory of Object.values(DIRECTORIES)) {
-    stopped.makeDirectory(`${directory}/log`);
-    stopped.replace(`${directory}/node.json`, sealJson({ incarnation: 'one' }));
-    stopped.replace(`${directory}/${SEGMENT}`, whole);
-  }
-  stopped.replace(`${DIRECTORIES[side]}/${SEGMENT}`, whole.subarray(0, whole.indexOf('entry 2')));
-  expect(reconcile({ disk: stopped, logger: SILENT_LOGGER, directories: DIRECTORIES })).toBe(0);
-  for (const directory of Object.values(DIRECTORIES))
-    expect(stopped.read(`${directory}/${SEGMENT}`).equals(whole)).toBe(true);
+    return Buffer.from(disk.bytes(`/data/${SEGMENT}`));
+  });
+  whole![whole!.findIndex((byte, at) => byte !== stale![at])]! ^= 1;
+  const merged = side === 'primary' ? mergeSegments(stale!, whole!) : mergeSegments(whole!, stale!);
+  expect(merged?.bytes.includes('entry 3')).toBe(true);
 });
 
 test('a mirror with slow syncs returns under write load', async () => {
