@@ -7,6 +7,7 @@ import { QuoinError } from '../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { Clock, Disk } from '../../src/env/env.js';
 import { MirrorCatchUp } from '../../src/recovery/mirror/catch-up.js';
+import { DirectoryMirror } from '../../src/recovery/mirror/mirror.js';
 import { DISK_TIMEOUT_MS, MirroredDisk, SIDES } from '../../src/recovery/mirror/mirrored-disk.js';
 import { reconcile } from '../../src/recovery/mirror/reconcile.js';
 import { newestCopy, StoreCopy } from '../../src/recovery/mirror/store-copy.js';
@@ -14,7 +15,7 @@ import { writeEndMarker } from '../../src/wal/end-marker.js';
 import { mergeSegments } from '../../src/wal/merge-segments.js';
 import { openLog } from '../../src/wal/write-ahead-log.js';
 import { memoryDisk } from '../engine/support/machine.js';
-import { ManualClock, quietDisk } from '../support/fakes/manual-env.js';
+import { ManualClock, manualEnv, quietDisk } from '../support/fakes/manual-env.js';
 import { FaultyDisk } from '../wal/faulty-disk.js';
 
 const DIRECTORIES = { primary: '/data', mirror: '/mirror' };
@@ -365,6 +366,47 @@ describe('the copy of the store in a mirror', () => {
     disk.machine.crash('lose');
     expect(copyTo.mock.calls).toEqual([['/mirror/store-1'], ['/mirror/store-2']]);
     expect([newestCopy(disk, '/mirror'), copy.limit(1, 30, 30)]).toEqual([undefined, 30]);
+  });
+
+  test('keeps the log while it is made, also after the earlier copies were forgotten', async () => {
+    const { copy, copyTo, makeCopy } = prepare();
+    await copy.forget();
+    copy.limit(1, 10, 10);
+    let compactTo = 0;
+    copyTo.mockImplementation(async () => {
+      compactTo = copy.limit(1, 20, 20);
+    });
+    await makeCopy();
+    expect(compactTo).toBe(10);
+  });
+
+  test('is repeated at once if the mirror has returned while it was made', async () => {
+    const { copy, copyTo, makeCopy } = prepare();
+    const onEnded = vi.fn();
+    copy.limit(1, 10, 10);
+    copy.request(onEnded);
+    copyTo.mockImplementationOnce(() => copy.forget());
+    await makeCopy();
+    expect(onEnded).not.toHaveBeenCalled();
+    copy.tick(new ManualClock().monotonicMs());
+    await vi.waitFor(() => expect(onEnded).toHaveBeenCalledOnce());
+    expect(copyTo).toHaveBeenCalledTimes(2);
+  });
+
+  test.each([
+    ['no longer keeps', 'mirror', 10],
+    ['still keeps', 'primary', 0],
+  ] as const)('%s the log when the %s has failed', (_, side, compactTo) => {
+    const disk = quietDisk();
+    const env = manualEnv('failed side', disk);
+    disk.makeDirectory('/data');
+    const both = new DirectoryMirror({ env, logger: SILENT_LOGGER, dataDir: '/data', mirrorDir: '/mirror' });
+    both.keepStore(async () => {});
+    vi.spyOn(disk, 'replace').mockImplementation((path) => {
+      if (path.startsWith(DIRECTORIES[side])) throw FAILURE;
+    });
+    both.disk.replace('/data/log.json', IDENTITY);
+    expect(both.limit(1, 10, 10)).toBe(compactTo);
   });
 });
 

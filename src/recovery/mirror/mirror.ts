@@ -89,7 +89,9 @@ export class DirectoryMirror {
 
   /** Returns up to which index the log may be dropped, after a checkpoint that reflects it up to `index`. */
   limit(log: number, index: number, compactTo: number): number {
-    return this.#storeCopy?.limit(log, index, compactTo) ?? compactTo;
+    const limited = this.#storeCopy?.limit(log, index, compactTo) ?? compactTo;
+    // A failed mirror gets no further copy, and forgets its last one when it returns. Keeping the log for it would fill the data disk.
+    return this.#disk.lost === 'mirror' ? compactTo : limited;
   }
 
   /** Calls back when the mirror has the last checkpoint. A mirror that does not work holds nothing up. */

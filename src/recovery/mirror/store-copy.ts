@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - two directories are used alternately, and the file `store-copy.json` names the one that is complete;
- * - the log is kept from the state of the named copy on, so it can always be replayed on that copy.
+ * - while the mirror works, the log is kept from the state of the named copy on, so it can be replayed on that copy.
  */
 
 import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
@@ -54,6 +54,8 @@ export class StoreCopy {
   #endedMs = Number.NEGATIVE_INFINITY;
   #tookMs = 0;
   #hasFailed = false;
+  /** Whether the copies were forgotten since the last one began, so that the log may not fit that one either. */
+  #isForgotten = false;
   #isStopped = false;
   readonly #waiting = new Set<() => void>();
   #running: Promise<void> | undefined;
@@ -75,6 +77,7 @@ export class StoreCopy {
     if (disk.exists(path)) disk.remove(path);
     await syncNames(disk, mirror);
     this.#kept = undefined;
+    this.#isForgotten = true;
     this.#endedMs = Number.NEGATIVE_INFINITY;
   }
 
@@ -103,6 +106,7 @@ export class StoreCopy {
       return;
     const { onOutcome, clock } = this.#options;
     this.#hasFailed = false;
+    this.#isForgotten = false;
     this.#running = this.#copy(new Map(this.#checkpointed))
       .then(
         () => onOutcome(undefined),
@@ -116,6 +120,8 @@ export class StoreCopy {
       .catch((error: unknown) => onOutcome(asError(error)))
       .finally(() => {
         this.#running = undefined;
+        // The mirror has returned meanwhile, so the next copy begins at once.
+        if (this.#isForgotten && !this.#hasFailed) return;
         this.#endedMs = clock.monotonicMs();
         this.#tookMs = this.#endedMs - nowMs;
         if (!this.#isStopped) this.release(waiting);
@@ -124,6 +130,7 @@ export class StoreCopy {
 
   async #copy(reflected: ReadonlyMap<number, number>): Promise<void> {
     const { disk, mirror, copyTo } = this.#options;
+    this.#kept ??= reflected;
     const directory = newestCopy(disk, mirror)?.endsWith('store-1') === true ? 'store-2' : 'store-1';
     disk.removeDirectory(`${mirror}/${directory}`);
     await makeDurableDirectory(disk, `${mirror}/${directory}`);
