@@ -760,6 +760,8 @@ export class MenciusCore implements LogCore, SharedLog {
       return;
     }
     this.#configurations.restore({ index, configuration });
+    // Earlier instances may have belonged to other members, so this one must not announce them as skipped.
+    this.#own.taken(index);
     const { members } = this.#instances.order;
     const voters = this.#configurations.votersAfter(index);
     if (voters.length !== members.length || voters.some((voter, rank) => voter !== members[rank]))

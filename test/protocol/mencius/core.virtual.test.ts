@@ -111,6 +111,27 @@ describe('a log with Mencius', () => {
     expect(written?.payload.toString()).toBe('value 17');
   });
 
+  it('skips no instance from before a snapshot, because other voters may have owned it', () => {
+    const network = new CoreNetwork();
+    network.write('n1', 'before');
+    const node = network.at('n1');
+    const { core, log } = node;
+    log.resetTo(2000, 1);
+    node.applied = { ...node.applied, index: 2000 };
+    core.restore(2000, 1, { voters: ['n2', 'n1', 'n4'], outgoing: [], learners: [] });
+    const values = [{ index: 2005, payload: Buffer.from('after') }];
+    const part = { kind: 'chosen', range: { from: 2005, through: 2005, step: 1 }, values } as const;
+    core.step('n2', { kind: 'parts', order: 0, done: 0, parts: [part] }, network.nowMs);
+    const skippedFrom = new Set<number>();
+    network.filter = (from, _to, message) => {
+      for (const sent of from === 'n1' && message.kind === 'parts' ? message.parts : [])
+        if (sent.kind === 'skipped') skippedFrom.add(sent.range.from);
+      return false;
+    };
+    network.pass(100);
+    expect([...skippedFrom]).toEqual([2003]);
+  });
+
   it('makes a learner with a slow disk a voter while writes never pause', () => {
     const network = new CoreNetwork({ spares: 1, syncMs: 15, latencyMs: () => 10 });
     const keepWriting = (): void => {
