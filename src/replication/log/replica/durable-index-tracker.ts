@@ -107,6 +107,12 @@ export class DurableIndexTracker {
     );
   }
 
+  /** A later leader may have cut this log, so what was proposed or wanted in an earlier term may lie beyond its end. */
+  beginLeading(lastIndex: number): void {
+    this.#proposed = 0;
+    this.#wanted = Math.min(this.#wanted, lastIndex);
+  }
+
   /** Returns whether an entry without data should be proposed now. */
   isDue(appliedIndex: number): boolean {
     return this.index < this.#wanted && this.#proposed <= appliedIndex;

@@ -970,6 +970,7 @@ export abstract class Replica<Read>
       if (configuration.voters.some((member) => this.lag.declinesLead(member)))
         this.starvation?.noteTakeover(this.host.env.clock.monotonicMs());
       const lastIndex = this.groupLog.lastIndex();
+      this.#durableIndexTracker.beginLeading(lastIndex);
       this.#outgoing.admission.beginLeading(lastIndex);
       this.beginLeading(lastIndex);
     }
