@@ -69,6 +69,8 @@ export interface WriteMachine extends AppliedState {
    * leader's no-op) applies nothing.
    */
   apply(index: number, payload: Buffer, collectReplies: boolean): Reply[];
+  /** Records that all entries up to `index` are applied. The slots of a snapshot that reflect no later one become current. */
+  noteApplied(index: number): void;
 }
 
 /** Reads run on the applied state, without an entry. */

@@ -316,14 +316,13 @@ class StateMachine implements GroupStateMachine {
   apply(index: number, payload: Buffer, collectReplies: boolean): Reply[] {
     const replies: Reply[] = [];
     if (payload.length === 0) {
-      // A slot that is ahead serves no script, and a quiet log may get no other entry that would end that.
-      if (this.#held.reach(index + 1)) this.#sessions.clearSnapshotOutcomes();
+      this.noteApplied(index);
       return replies;
     }
     invariant(index > this.#index, 'entries are applied in order');
     this.#index = index;
     this.#isCollectingReplies = collectReplies;
-    if (this.#held.reach(index)) this.#sessions.clearSnapshotOutcomes();
+    this.noteApplied(index - 1);
     if (isSlotEntry(payload)) {
       this.#runner.version = this.#versions.assignFirstCountedVersion(index, this.#runner.version);
       const movesBefore = [...this.#missing.slots].map(
@@ -386,6 +385,10 @@ class StateMachine implements GroupStateMachine {
     }
     this.#runner.version = this.#versions.raise(this.#runner.version, this.#runner.takeVersionFloor());
     return replies;
+  }
+
+  noteApplied(index: number): void {
+    if (this.#held.reach(index + 1)) this.#sessions.clearSnapshotOutcomes();
   }
 
   #followScripts(definition: CommandDefinition, args: readonly Buffer[]): void {
