@@ -132,6 +132,8 @@ export class QuorumReads implements QueryEvents, RepairEvents {
         if (knownVersion === 0) knownVersion = VERSION_ALONE;
       } else if (peer.isForgotten(context.nowMs, PROBE_AFTER_MS)) this.#query(pending, member, knownVersion);
     }
+    // With `firstFound` and no other reachable replica, no response comes that would end the read.
+    if (pending.awaited === 0) this.#advance(pending);
   }
 
   #begin(read: QuorumRead, localVersion: number, record: QuorumRecord | undefined): PendingRead {

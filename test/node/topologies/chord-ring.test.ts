@@ -177,6 +177,16 @@ describe('a ring without a master', () => {
       expect(node.status.map()!.nodes.map(({ id }) => id)).toEqual(['n2', 'n3', 'n4', 'n5']);
   });
 
+  test.each([1, 3])('reports an absent key at once on the only live node of %i', async (count) => {
+    const world = new NodeWorld('absent key', count);
+    const node = (await world.startAll(RING))[0]!;
+    for (let number = 1; number < count; number++) world.crash(number);
+    await world.until('the others are missed', () => missed(node) === count - 1);
+    const startMs = world.scheduler.nowMs;
+    expect(await world.run(node, ['EXISTS', 'absent'])).toBe(0);
+    expect(world.scheduler.nowMs - startMs).toBeLessThan(500);
+  });
+
   test('goes on with two of five nodes dead', async () => {
     const world = new NodeWorld('deaths', 5);
     const nodes = await world.startAll(RING);
