@@ -9,7 +9,7 @@
 import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { getLevel } from '../../base/levels.js';
-import type { ClusterMap } from '../../cluster/map.js';
+import { type ClusterMap, hasManualFailover } from '../../cluster/map.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { EntryRejection, Hello } from '../../peers/hello.js';
@@ -216,7 +216,23 @@ export class StaticTopology implements Topology {
           },
         ),
       );
-    return Promise.resolve().then(() => mapWithFile(map, this.#file));
+    return Promise.resolve().then(() => {
+      const next = mapWithFile(map, this.#file);
+      this.#warnOfRemovedReplicas(map, next);
+      return next;
+    });
+  }
+
+  /** Such a replica may have taken over while this node was down, and its removal then acts as a forced failover. */
+  #warnOfRemovedReplicas(before: ClusterMap, after: ClusterMap): void {
+    for (const { name, members } of before.groups.filter(hasManualFailover)) {
+      const removed = members.filter((member) => !after.nodes.some(({ id }) => id === member));
+      if (removed.length > 0)
+        this.#host.logger.warn(
+          { shard: name, removed },
+          'the shard file no longer lists these replicas; if one was the primary, keep its data directory, which may have the only copy of its latest writes',
+        );
+    }
   }
 
   begin(): void {

@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { SimulatedDiskContents } from '../../../sim/env/disk-store.js';
 import { changeLimits } from '../../../sim/limits.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import type { Node } from '../../../src/node/node.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
@@ -141,6 +142,20 @@ test('nodes whose files differ refuse each other and say where', async () => {
   expect(String(world.failures.get(0))).toContain(
     `replicas of shard 1 (shard1) is none here and ${httpOf(2)} there`,
   );
+});
+
+test('a node warns when its file no longer lists a replica that may have been the primary', async () => {
+  const world = new NodeWorld('removed replica', 2);
+  const warnings: object[] = [];
+  const logger = { ...SILENT_LOGGER, warn: (fields: object) => void warnings.push(fields) };
+  await world.startAll({ shards: shardsOn([0, 1]) });
+  world.crash(1);
+  world.crash(0);
+  const node = await world.start(0, { shards: shardsOn([0]), logger });
+  await world.until('it serves', () => node.status.ready());
+  expect(warnings.filter((fields) => 'removed' in fields)).toEqual([
+    { shard: 'shard0', removed: ['shard0-replica1'] },
+  ]);
 });
 
 test('nodes whose files have different numbers of shards begin no store', async () => {
