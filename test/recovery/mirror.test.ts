@@ -161,6 +161,27 @@ test.each(['node.json', 'store/data.mdb'])(
   },
 );
 
+test('a retry on a read-only mirror closes the segment, so that dropping it frees its space', async () => {
+  const clock = new ManualClock();
+  const disk = quietDisk();
+  for (const path of ['/data/log', '/mirror/log']) disk.makeDirectory(path);
+  for (const path of [SEGMENT, 'log/0000000002.log']) disk.replace(`/data/${path}`, Buffer.from('entry'));
+  const mirrored = new MirroredDisk({ disk, clock, directories: DIRECTORIES, onChange: () => {} });
+  mirrored.lose('mirror', FAILURE);
+  const open = disk.open.bind(disk);
+  const closes: unknown[] = [];
+  const opening = vi.spyOn(disk, 'open').mockImplementation((path, options) => {
+    if (path.startsWith('/mirror')) throw FAILURE;
+    const file = open(path, options);
+    closes.push(vi.spyOn(file, 'close'));
+    return file;
+  });
+  const catchUp = new MirrorCatchUp(mirrored, { hold: () => () => {} }, async () => {});
+  for (const nowMs of [1, 60_000]) catchUp.tick(nowMs);
+  await vi.waitFor(() => expect(opening).toHaveBeenCalledWith(`/mirror/${SEGMENT}`, { create: true }));
+  for (const close of closes) expect(close).toHaveBeenCalledOnce();
+});
+
 test('a directory that hangs holds writes up for a few seconds only', () => {
   const clock = new ManualClock();
   const disk = new FaultyDisk();

@@ -166,7 +166,16 @@ export class MirrorCatchUp {
   async #copyPart(from: string, to: string, start: number, end: number): Promise<void> {
     const { disk } = this.#disk;
     const source = disk.open(from, { create: false });
-    const target = disk.open(to, { create: true });
+    try {
+      // This fails at each retry on a read-only disk. A source that stayed open would keep its space after the log has dropped it.
+      await this.#copyInto(source, disk.open(to, { create: true }), start, end);
+    } finally {
+      source.close();
+    }
+  }
+
+  /** Closes the target. */
+  async #copyInto(source: DiskFile, target: DiskFile, start: number, end: number): Promise<void> {
     try {
       for (let at = start; at < end && !this.#stopped; at += CHUNK_BYTES) {
         const bytes = source.readAt(at, Math.min(CHUNK_BYTES, end - at));
@@ -177,7 +186,6 @@ export class MirrorCatchUp {
       if (target.sizeBytes() > source.sizeBytes()) target.truncate(source.sizeBytes());
       await syncFile(target);
     } finally {
-      source.close();
       target.close();
     }
   }
