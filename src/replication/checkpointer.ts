@@ -267,7 +267,10 @@ export class Checkpointer {
   /** Has a mirror copy the store soon, because its last copy and the log no longer add up to the state. */
   renewMirror(): void {
     const mirror = this.#mirror;
-    if (mirror !== undefined) this.#waiting.push(() => mirror.requestCopy(() => {}));
+    if (mirror === undefined) return;
+    // The journal is the only log of a node whose buckets are all eventual.
+    this.#isJournalWanted = true;
+    this.#waiting.push(() => mirror.requestCopy(() => {}));
   }
 
   /** Begins no further checkpoint. The current one still completes, but only after the log has been closed, so it changes nothing. */

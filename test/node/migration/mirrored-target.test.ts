@@ -74,15 +74,18 @@ test("a spare that replaces a cluster's only node copies the snapshots to its mi
   await world.until('the mirror has the state', () => hasCopiedState, 10_000);
 });
 
-test('a node that is given a mirror copies its store without waiting for a checkpoint to be due', async () => {
-  const copyTo = vi.spyOn(EngineHost.prototype, 'copyTo').mockResolvedValue();
-  onTestFinished(() => copyTo.mockRestore());
-  const world = new NodeWorld('new mirror', 1);
-  const options = { checkpointIntervalMs: 60_000 };
-  const [node] = await world.startAll(options);
-  await world.run(node!, ['SET', 'key', 'value']);
-  world.crash(0);
-  await world.start(0, { ...options, mirrorDir });
-  await world.pass(3000);
-  expect(copyTo).toHaveBeenCalledOnce();
-});
+test.each(['managed', 'chord'] as const)(
+  'a %s node with a new mirror copies its store at once',
+  async (topology) => {
+    const copyTo = vi.spyOn(EngineHost.prototype, 'copyTo').mockResolvedValue();
+    onTestFinished(() => copyTo.mockRestore());
+    const world = new NodeWorld('new mirror', 1);
+    const options = { topology, checkpointIntervalMs: 60_000 };
+    const [node] = await world.startAll(options);
+    await world.run(node!, ['SET', 'key', 'value']);
+    world.crash(0);
+    await world.start(0, { ...options, mirrorDir });
+    await world.pass(3000);
+    expect(copyTo).toHaveBeenCalledOnce();
+  },
+);
