@@ -21,6 +21,9 @@ const BUCKETS = {
   checkpointIntervalMs: 3_600_000,
 };
 
+/** A repair waits this long for an absent member before it may give up. Until then it only repeats its requests. */
+const SHORT_WAIT = { powerLossTimeoutMs: 3000 };
+
 const NAMES = BUCKETS.buckets.map(({ name }) => name);
 
 async function write(world: NodeWorld, from: number, to: number): Promise<void> {
@@ -139,6 +142,7 @@ describe('a log with damaged records', () => {
 });
 
 test('a node that cannot repair its log while another one is away starts empty, when the others are enough', async () => {
+  onTestFinished(changeLimits(SHORT_WAIT));
   const world = new NodeWorld('given up', 5);
   const options = { buckets: [SPREAD_BUCKET], replicas: 5 };
   const [first] = await world.startAll(options);
@@ -165,6 +169,7 @@ test('a node that cannot repair its log while another one is away starts empty, 
 test.each(['nothing', 'only its first entries'])(
   'a node that cannot repair its log keeps it while the other members have %s',
   async (what) => {
+    onTestFinished(changeLimits(SHORT_WAIT));
     const world = new NodeWorld('newcomers', 5);
     const options = { replicas: 5, join: [world.machines[0]!.address], heartbeatIntervalMs: 100 };
     const first = await world.start(0, options);

@@ -1,0 +1,42 @@
+/** Planted bugs that only a campaign seeks, because CI catches another one with the same checker. */
+export const CAMPAIGN_BUGS: readonly string[] = [
+  // The run of each is the control of another bug, so CI still makes it.
+  'follower-skips-entries',
+  'snapshot-slots-applied-twice',
+  'moved-slots-written-by-both',
+  'commit-allows-phantoms',
+  'commit-ignores-collections',
+  'transaction-misses-its-write',
+  'reservation-never-ends',
+  'table-watch-ends-at-a-fault',
+  'table-watch-repeats-after-a-fault',
+  'insert-replaces-a-row',
+  'page-ignores-its-position',
+  'old-code-skips-new-indexes',
+  'old-name-undoes-a-write',
+  'new-code-writes-unprepared',
+  'migration-skips-rows',
+  'old-code-leaves-no-marks',
+  'newer-job-dies',
+  'stop-counts-the-attempt',
+  'stop-does-not-wait',
+  'failed-job-has-no-backoff',
+  'job-has-no-timeout',
+  'crash-costs-no-attempt',
+  'cut-jobs-hold-up-the-queue',
+  'former-leader-gives-up',
+  'lock-ignores-its-wait',
+  'election-ignores-its-signal',
+  'at-least-once-is-not-repeated',
+  'schedule-never-runs',
+  // `aimed.test.ts` has these lasting faults.
+  'leader-stays-with-hanging-disk',
+  'broken-link-has-no-detour',
+  // `test/services/watch-continuity.virtual.test.ts` watches slots that migrate.
+  'watch-ignores-moved-slots',
+  // These vary `followers-wait-for-silent-leader`, `start-jumps-over-a-sleep`, `long-reads-count-as-lag` and `starved-leader-stays`.
+  'commit-needs-all-members',
+  'start-jumps-over-an-old-sleep',
+  'long-reads-move-the-last-majority',
+  'successor-always-blames-the-load',
+];
