@@ -116,23 +116,20 @@ class Scene {
 describe.each(REPLICATIONS)('a watcher of a %s bucket misses nothing', (replication) => {
   const bucket = { replication };
 
-  test.each(variants(['kill', 'stop'] as const, replication === 'raft' ? 2 : 1))(
-    'when the nodes %s and start one by one',
-    async (how) => {
-      const scene = await Scene.start(bucket, { checkpointIntervalMs: 200 });
+  test.each(['stop', 'kill'] as const)('when the nodes %s and start one by one', async (how) => {
+    const scene = await Scene.start(bucket, { checkpointIntervalMs: 200 });
+    await scene.count(2);
+    for (const number of [0, 1]) {
+      await scene.restart(number, how);
       await scene.count(2);
-      for (const number of [0, 1]) {
-        await scene.restart(number, how);
-        await scene.count(2);
-      }
-      // The client waits for its own node, and so only restarted members are left.
-      await scene.restart(2, how, () => (replication === 'primary' ? Promise.resolve() : scene.count(0)));
-      await scene.count(0);
-      await scene.watchAt(2);
-      await scene.count(1);
-      await scene.expectEveryChange();
-    },
-  );
+    }
+    // The client waits for its own node, and so only restarted members are left.
+    await scene.restart(2, how, () => (replication === 'primary' ? Promise.resolve() : scene.count(0)));
+    await scene.count(0);
+    await scene.watchAt(2);
+    await scene.count(1);
+    await scene.expectEveryChange();
+  });
 });
 
 test.each(variants(REPLICATIONS))(

@@ -19,8 +19,7 @@ import { Journal } from '../../src/replication/quorum/journal.js';
 import { StoredBucket } from '../../src/store/eventual/stored-bucket.js';
 import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
 import { SalvagedGroup } from '../../src/wal/salvaged-group.js';
-import { campaignTest } from '../support/campaign-test.js';
-import { effort, IS_CAMPAIGN } from '../support/effort.js';
+import { effort, IS_CAMPAIGN, variants } from '../support/effort.js';
 import { CRASH, type Mark, MEMBER_CHANGE, markCall, markSequence, markState, SLOT_IMPORT } from './marks.js';
 
 /** How long faults continue after the mark. */
@@ -75,6 +74,16 @@ const AIMED: readonly AimedRun[] = [
     },
   ],
   [
+    'when buckets have a store beside the home store, and power is lost',
+    markSequence(CHECKPOINT, CRASH),
+    { engine: 'rocksdb', checkpointIntervalMs: 500, crashEveryMs: 300, powerLossRate: 1, downMeanMs: 50 },
+  ],
+  [
+    'when every replica takes writes',
+    markSequence(CRASH, markCall(Proposer.prototype, 'promised')),
+    { replication: 'mencius', thinkMeanMs: 10 },
+  ],
+  [
     'when nodes start again at other addresses',
     markState(({ counters }) => counters.moves > 1),
     { moveRate: 1, crashEveryMs: 500, massCrashRate: 0.3 },
@@ -98,6 +107,20 @@ const AIMED: readonly AimedRun[] = [
       ({ nodes, faults, nowMs }) => nodes.filter(({ id }) => faults.has(id, ['damage'], nowMs)).length > 1,
     ),
     LOST_MAJORITY,
+  ],
+  ['in a static store', CRASH, { topology: 'static' }],
+  [
+    'when manual failovers meet late orders and restarts',
+    markCall(Takeovers.prototype, 'fence'),
+    {
+      ...IDLE,
+      topology: 'static',
+      hasManualFailover: true,
+      awaitsReplica: true,
+      failoverEveryMs: 200,
+      crashEveryMs: 400,
+      writeOnceClients: 3,
+    },
   ],
   ['when keys of eventual buckets get other replicas', REPLICA_CHANGE, CHANGING_REPLICAS],
   [
@@ -149,6 +172,11 @@ const AIMED: readonly AimedRun[] = [
     { ...WITHOUT_EVENTUAL, moveSlotsEveryMs: 300, exchangeEveryMs: 300, crashEveryMs: 500, powerLossRate: 1 },
   ],
   [
+    'when engines lose slots, or hold other values than replicas elsewhere',
+    markCall(SlotRepairs.prototype, 'complete'),
+    { ...WITHOUT_EVENTUAL, loseSlotsEveryMs: 50, crashEveryMs: 3000, wipeWithinMs: 0 },
+  ],
+  [
     'when a clock runs ahead',
     markSequence(
       markState(({ nodes }) => nodes.some(({ machine }) => machine.clock.aheadMs > 0)),
@@ -176,39 +204,6 @@ const AIMED: readonly AimedRun[] = [
         maxClockDriftMs: 20_000,
       },
     },
-  ],
-];
-
-/** Outside a campaign, the short seeds of `designs.test.ts` and the controls of planted bugs have these designs and faults. */
-const REPEATED: readonly AimedRun[] = [
-  [
-    'when buckets have a store beside the home store, and power is lost',
-    markSequence(CHECKPOINT, CRASH),
-    { engine: 'rocksdb', checkpointIntervalMs: 500, crashEveryMs: 300, powerLossRate: 1, downMeanMs: 50 },
-  ],
-  [
-    'when every replica takes writes',
-    markSequence(CRASH, markCall(Proposer.prototype, 'promised')),
-    { replication: 'mencius', thinkMeanMs: 10 },
-  ],
-  ['in a static store', CRASH, { topology: 'static' }],
-  [
-    'when manual failovers meet late orders and restarts',
-    markCall(Takeovers.prototype, 'fence'),
-    {
-      ...IDLE,
-      topology: 'static',
-      hasManualFailover: true,
-      awaitsReplica: true,
-      failoverEveryMs: 200,
-      crashEveryMs: 400,
-      writeOnceClients: 3,
-    },
-  ],
-  [
-    'when engines lose slots, or hold other values than replicas elsewhere',
-    markCall(SlotRepairs.prototype, 'complete'),
-    { ...WITHOUT_EVENTUAL, loseSlotsEveryMs: 50, crashEveryMs: 3000, wipeWithinMs: 0 },
   ],
   [
     'without hints and read repair',
@@ -295,7 +290,9 @@ function chooseNodes({
   return exchangeEveryMs + moveSlotsEveryMs + replicaChangesEveryMs > 0 ? 4 : 3;
 }
 
-async function expectPromisesKept(_name: string, mark: Mark, aim: Focus): Promise<void> {
+const RUNS = [...AIMED, ...variants(COMBINED, 0)];
+
+it.each(RUNS)('a simulated cluster keeps its promises %s', async (_name, mark, aim) => {
   let isReached = (): boolean => false;
   const { violation } = await runSimulation({
     ...{ seed: '1', steps: 0, nodes: chooseNodes(aim), focus: toFocus(aim) },
@@ -310,10 +307,4 @@ async function expectPromisesKept(_name: string, mark: Mark, aim: Focus): Promis
   });
   expect(violation).toBeUndefined();
   expect(isReached()).toBe(true);
-}
-
-it.each(AIMED)('a simulated cluster keeps its promises %s', expectPromisesKept);
-campaignTest.each([...REPEATED, ...COMBINED])(
-  'a simulated cluster keeps its promises %s',
-  expectPromisesKept,
-);
+});

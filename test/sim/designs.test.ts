@@ -57,13 +57,13 @@ it.each(['mencius', 'primary'] as const)('every seed of the design %s has that r
 
 describe('a short seed keeps every guarantee', () => {
   const setups = [
+    { nodes: 1, updates: false },
     { nodes: 3, updates: false },
     { nodes: 3, updates: true },
-    { nodes: 1, updates: false },
     { nodes: 5, updates: false },
   ];
 
-  it.each(variants(setups, 2))('of the product on $nodes nodes, with updates: $updates', async (setup) => {
+  it.each(variants(setups, 3))('of the product on $nodes nodes, with updates: $updates', async (setup) => {
     const result = await runSimulation({ seed: '2', design: 'product', steps: 10_000, ...setup });
     expect(result.violation).toBeUndefined();
     expect(result.switches).not.toContain('rare calls');

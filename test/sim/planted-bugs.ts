@@ -1,16 +1,13 @@
 /**
  * Tests that the simulator finds planted bugs, each with the checker that it names. The run that has found one is repeated without
- * it, and must pass. A campaign seeks all of them, and `npm run test:full` those that have a scripted run or a narrow focus,
- * except `CAMPAIGN_BUGS`. The first seed nearly always finds these. Any change of the code shifts the timing of a seed,
- * so further ones are tried if it does not.
+ * it, and must pass. A campaign seeks all of them, and `npm run test:full` those that have a scripted run or a narrow focus.
+ * The first seed nearly always finds these. Any change of the code shifts the timing of a seed, so further ones are tried if it does not.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Mutation } from '../../sim/mutations/mutation.js';
 import { type RunOptions, runSimulation } from '../../sim/run.js';
-import { campaignTest } from '../support/campaign-test.js';
 import { IS_CAMPAIGN } from '../support/effort.js';
-import { CAMPAIGN_BUGS } from './campaign-bugs.js';
 import { SCRIPTED_RUNS } from './scripted-runs.js';
 
 /** Most bugs show in short runs. */
@@ -69,15 +66,15 @@ async function findCatchingRun(mutation: Mutation): Promise<RunOptions> {
 export function describeCatching(planted: readonly Mutation[]): void {
   const sought = planted.filter((mutation) => IS_CAMPAIGN || !needsLuck(mutation)).map(withScriptedRun);
   describe('the simulator catches', () => {
-    for (const mutation of sought) {
-      const { name, checker } = mutation;
-      (CAMPAIGN_BUGS.includes(name) ? campaignTest : it)(`${name} by ${checker}`, async () => {
+    it.each(sought.map((mutation) => [mutation.name, mutation.checker, mutation] as const))(
+      '%s by %s',
+      async (_name, _checker, mutation) => {
         const options = await findCatchingRun(mutation);
         if (passedControls.some((passed) => isDeepStrictEqual(passed, options))) return;
         const { violation } = await runSimulation(options);
         expect(violation, `seed ${options.seed} without the bug`).toBeUndefined();
         passedControls.push(options);
-      });
-    }
+      },
+    );
   });
 }

@@ -1,11 +1,9 @@
 /** Nodes rest between rare calls, and stay as prompt as nodes that do not. The timers are the shipped ones. */
-
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { TICK_MS } from '../../../src/node/tick-scheduler.js';
 import { RaftFollower } from '../../../src/protocol/raft/follower.js';
 import { WritePath } from '../../../src/replication/log/replica/writes/write-path.js';
-import { variants } from '../../support/effort.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import type { Word } from '../../support/nodes/test-machine.js';
 import { evalWords } from '../../support/nodes/trial-machine.js';
@@ -38,7 +36,7 @@ async function open(count: number, options: StartOptions = {}) {
   return { world, nodes, bucket, leader, followers, findLeader, callRarely };
 }
 
-test.each(variants([1, 3, 5], 2))(
+test.each([1, 3, 5])(
   'at one call a second, %i nodes with a watch and a TTL tick little more than for heartbeats',
   async (count) => {
     const { world, nodes, bucket, callRarely } = await open(count);

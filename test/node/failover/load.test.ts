@@ -2,7 +2,6 @@
  * What load, starvation and a disk that hangs do to the master and to clients that follow the Sentinels (`docs/internals/stalls.md`),
  * with the shipped timers.
  */
-
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { observeLongReads, submitLongReads } from '../../../sim/faults/long-reads.js';
@@ -11,7 +10,6 @@ import { SentinelClient } from '../../../sim/resp/sentinel-client.js';
 import { listShards } from '../../../sim/shards.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
-import { variants } from '../../support/effort.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 
 const { buckets, cluster } = defaultConfiguration();
@@ -83,33 +81,26 @@ const ROLES = {
   'an elected primary': { shards: listShards(3) },
 } satisfies Record<string, StartOptions>;
 
-test.each(
-  variants(
-    [
-      ['a Raft leader', 20],
-      ['a Raft leader', 300],
-      ['an elected primary', 300],
-    ] as const,
-    2,
-  ),
-)('%s stays during 9 s of reads that take %i ms each, and each write runs once', async (role, readMs) => {
-  const { world, site, first, finish } = await startCluster(ROLES[role]);
-  onTestFinished(observeLongReads(() => world.scheduler.running));
-  site.within(first, () => submitLongReads(world.nodes.get(first)!, readMs, 9000));
-  await world.pass(10_000);
-  expect(await finish()).toEqual(UNDISTURBED);
-});
+test.each([
+  ['a Raft leader', 20],
+  ['a Raft leader', 300],
+  ['an elected primary', 300],
+] as const)(
+  '%s stays during 9 s of reads that take %i ms each, and each write runs once',
+  async (role, readMs) => {
+    const { world, site, first, finish } = await startCluster(ROLES[role]);
+    onTestFinished(observeLongReads(() => world.scheduler.running));
+    site.within(first, () => submitLongReads(world.nodes.get(first)!, readMs, 9000));
+    await world.pass(10_000);
+    expect(await finish()).toEqual(UNDISTURBED);
+  },
+);
 
-test.each(
-  variants(
-    [
-      ['a Raft leader', 'quota', 25_000],
-      ['a Raft leader', 'neighbours', 2000],
-      ['an elected primary', 'quota', 2000],
-    ] as const,
-    2,
-  ),
-)(
+test.each([
+  ['a Raft leader', 'quota', 25_000],
+  ['a Raft leader', 'neighbours', 2000],
+  ['an elected primary', 'quota', 2000],
+] as const)(
   '%s that starves by %s hands over within 6 s, and does not take the lead back meanwhile',
   async (role, kind, laterMs) => {
     const { world, first, getMaster, starveFor, measure, finish } = await startCluster(ROLES[role]);

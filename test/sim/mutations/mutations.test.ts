@@ -1,10 +1,9 @@
 /** The list of planted bugs. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { MUTATIONS, mutationByName } from '../../../sim/mutations/index.js';
+import { MUTATIONS } from '../../../sim/mutations/index.js';
 import { MENCIUS_MUTATIONS } from '../../../sim/mutations/mencius.js';
 import { TEST_FILES } from '../../tiers.js';
-import { CAMPAIGN_BUGS } from '../campaign-bugs.js';
 import { needsLuck } from '../planted-bugs.js';
 import { SCRIPTED_RUNS } from '../scripted-runs.js';
 
@@ -19,18 +18,7 @@ describe('the list of planted bugs', () => {
     expect(MUTATIONS.map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(SCRIPTED_RUNS)));
   });
 
-  it('has each bug that is left to the campaign, and another one for its checker that CI seeks', () => {
-    const sought = MUTATIONS.filter(
-      (mutation) =>
-        !needsLuck(mutation) &&
-        !MENCIUS_MUTATIONS.includes(mutation) &&
-        !CAMPAIGN_BUGS.includes(mutation.name),
-    );
-    const checkers = sought.map(({ name, checker }) => SCRIPTED_RUNS[name]?.checker ?? checker);
-    for (const name of CAMPAIGN_BUGS) expect(checkers, name).toContain(mutationByName(name)?.checker);
-  });
-
-  it('has no bug that is found only by luck', () => {
+  it('has no bug that only a campaign finds', () => {
     const calls = TEST_FILES.filter(({ project }) => !project.startsWith('campaign:'))
       .flatMap(({ path }) => /^testCaughtBugs\(.*/ms.exec(readFileSync(path, 'utf8')) ?? [])
       .join();
