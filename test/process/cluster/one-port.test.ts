@@ -6,6 +6,7 @@ import type { RunningProcess } from '../../../bench/support/processes.js';
 import { unpackRelease } from '../../../bench/support/releases.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { quoin } from '../../cli/memory-io.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { variants } from '../../support/effort.js';
 import { APPLICATION_HOST, DEADLINE_MS, POLL_MS, SERVERS, Site } from '../../support/failover/site.js';
 import { buildProgram } from '../../support/processes/program.js';
@@ -141,16 +142,22 @@ test('the shared port rejects browsers, and clients without TLS or a password', 
   expect(await fetchCluster('http', header, login)).toBe('no response');
 });
 
-test('behind HAProxy, the client and the command line survive a killed node', { timeout }, async () => {
-  await runApplication(BALANCER, 'balanced', async () => {
-    await nodes.get('n2')!.stop('SIGKILL');
-    await run(BALANCER, 'put after kill');
-  });
-  await run(BALANCER, `backup ${toPath('later')} --bucket default`);
-  expect(await run(BALANCER, 'cluster status')).toMatch(/n2 .*down/);
-});
+// `test/client/discovery/forwarded-port.full.test.ts` has load balancers, and `application-failover.test.ts` kills a node behind HAProxy.
+campaignTest(
+  'behind HAProxy, the client and the command line survive a killed node',
+  { timeout },
+  async () => {
+    await runApplication(BALANCER, 'balanced', async () => {
+      await nodes.get('n2')!.stop('SIGKILL');
+      await run(BALANCER, 'put after kill');
+    });
+    await run(BALANCER, `backup ${toPath('later')} --bucket default`);
+    expect(await run(BALANCER, 'cluster status')).toMatch(/n2 .*down/);
+  },
+);
 
-test.each(variants(['of 0.6', 'that serves no HTTP there']))(
+// `test/client/discovery/forwarded-port.full.test.ts` expects the same error.
+campaignTest.each(variants(['of 0.6', 'that serves no HTTP there']))(
   'with a node %s, the error names the missing port',
   { timeout },
   async (kind) => {

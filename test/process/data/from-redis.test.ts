@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { consoleExamples } from '../../support/console-examples.js';
 import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
 import { ELECTION_TIMEOUT_MS, TIMEOUT_MS } from '../../support/processes/fleet.js';
@@ -58,7 +59,8 @@ compared 3 keys: both sides are equal
 \`\`\``);
 });
 
-test('a following import applies each increment once when the target leader is killed', async () => {
+// This varies the broken connections of `test/cli/import.full.test.ts`.
+campaignTest('a following import applies each increment once when the target leader is killed', async () => {
   await runExamples(`
 <!-- retry: grep -c imported -->
 <!-- retry: redis-cli -p $leader EXISTS -->

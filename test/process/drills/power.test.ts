@@ -3,6 +3,7 @@
  * there afterwards. Meanwhile `sync-order.ts` looks for the missing syncs that ext4 would hide.
  */
 import { expect, test } from 'vitest';
+import { campaignTest } from '../../support/campaign-test.js';
 import { variants } from '../../support/effort.js';
 import { PowerDrill, type PowerOptions } from '../../support/power/power-drill.js';
 import { requireTools } from '../../support/tools.js';
@@ -52,6 +53,7 @@ async function runDrill(options: PowerOptions, cuts: readonly Cut[]): Promise<vo
 test('a directory keeps every acknowledged row, job and key across each power loss', async () => {
   await runDrill({ nodes: 1, storage: STORAGE, engines: ['memory', 'rocksdb'] }, [
     'in the redo of a checkpoint',
+    'before the commit of a checkpoint',
     'after the commit of a checkpoint',
     'after the removal of a segment',
     'in the copy of a compaction',
@@ -60,8 +62,8 @@ test('a directory keeps every acknowledged row, job and key across each power lo
   ]);
 });
 
-test('three nodes keep every acknowledged row and job when all lose power at once', async () => {
-  // A node compacts its store as a directory does, but the backup of a cluster is written by the command line.
+// A directory meets the same cuts above, and `test/recovery/power-loss.virtual.test.ts` cuts the power of a whole cluster.
+campaignTest('three nodes keep every acknowledged row and job when all lose power at once', async () => {
   await runDrill({ nodes: 3, storage: STORAGE }, [
     'before the commit of a checkpoint',
     ...variants<Cut>(['in the copy of a compaction'], 0),

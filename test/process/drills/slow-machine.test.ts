@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { test } from 'vitest';
 import { CpuQuota } from '../../../bench/support/cpu-quota.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { Drill } from '../../support/drills/drill.js';
 import { effort, variants } from '../../support/effort.js';
 import type { FleetNode } from '../../support/processes/fleet.js';
@@ -61,12 +62,14 @@ test('commands of waiting clients run exactly once through pauses, fsync stalls 
       }
   }));
 
-test('commands of waiting clients run exactly once through a rolling restart', () =>
+// `handovers.heavy.test.ts` restarts a leader with slow syncs under waiting clients too.
+campaignTest('commands of waiting clients run exactly once through a rolling restart', () =>
   runWithQuota(async () => {
     const leader = await drill.fleet.leaderOf(await drill.fleet.findGroup('key'), 'n1');
-    for (const id of variants([leader, ...drill.ids.filter((other) => other !== leader)])) {
+    for (const id of [leader, ...drill.ids.filter((other) => other !== leader)]) {
       await drill.terminate(id);
       await drill.start(id);
       await drill.bystanders.untilAllWork(1);
     }
-  }));
+  }),
+);
