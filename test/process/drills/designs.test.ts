@@ -2,8 +2,7 @@
  * Each design meets the same faults on one cluster of its preset, while clients use the interface of its paper. Their replies must
  * fit the bucket's model, and no fault may lose a key that was written before an earlier one.
  * Only a campaign and `npm run test:release` run every fault on every preset. `kill.test.ts` and `network.test.ts` kill and pause
- * the nodes of `practical`, `update.heavy.test.ts` kills a node under all replications, and the simulator gives all these faults to
- * all designs.
+ * the nodes of `practical`, and the simulator gives all these faults to all designs.
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -40,12 +39,12 @@ interface Design {
 }
 
 const PRACTICAL: Design = { preset: 'practical', faults: ['partition', 'lost disk'], tables: 'default' };
-const MEMORY: Design = { preset: 'memory', faults: [], protocol: speakRest, tables: 'shop' };
+const MEMORY: Design = { preset: 'memory', faults: ['lost disk'], protocol: speakRest, tables: 'shop' };
 const PRESETS: readonly Design[] = [
   PRACTICAL,
   { preset: 'simple', faults: ['lost disk'], protocol: speakGetAndPut, isAsynchronous: true },
-  { preset: 'chord', faults: [], protocol: speakGrpc, isAsynchronous: true },
-  { preset: 'mencius', faults: [], protocol: speakGrpc, tables: 'shop' },
+  { preset: 'chord', faults: ['partition'], protocol: speakGrpc, isAsynchronous: true },
+  { preset: 'mencius', faults: ['kill'], protocol: speakGrpc, tables: 'shop' },
   MEMORY,
 ];
 /** With frequent checkpoints, a start finds some writes in the engine's files and others in the log. */

@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
-import { campaignTest } from '../../support/campaign-test.js';
 import { Drill } from '../../support/drills/drill.js';
+import { variants } from '../../support/effort.js';
 
 /** The number of further kills, of random nodes (`npm run campaign`). */
 const KILLS = Number(process.env.QUOIN_KILLS ?? 0);
@@ -49,11 +49,10 @@ describe('practical', () => {
     );
   }
 
-  // `update.heavy.test.ts` also kills a node right after a restart, and `test/node/failover/bystanders.test.ts` a leader and a primary.
-  campaignTest('the leader can die as soon as a follower that has died is ready again', async () => {
+  test('the leader can die as soon as a follower that has died is ready again', async () => {
     const { leader, followers } = await drill.findLeader();
     await drill.run(
-      { nodes: [leader, followers[0]!], buckets: ['primary', 'mencius', 'quorum'] },
+      { nodes: [leader, followers[0]!], buckets: variants(['primary', 'mencius', 'quorum']) },
       async () => {
         await movePrimary([leader, followers[0]!]);
         await drill.kill(followers[0]!);

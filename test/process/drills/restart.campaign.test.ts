@@ -1,6 +1,6 @@
 /**
  * Nodes are restarted while all workloads run. They never sync their logs, which only a power loss may punish.
- * This varies `kill.test.ts` and the restart in `handovers.heavy.test.ts`.
+ * This varies `kill.test.ts` and the restart in `slow-machine.test.ts`.
  */
 import { test } from 'vitest';
 import { Drill } from '../../support/drills/drill.js';

@@ -9,7 +9,6 @@ import { LmdbDiskStore } from '../../../src/engine/lmdb/lmdb-disk-store.js';
 import { RealClock } from '../../../src/env/real/clock.js';
 import { RealDisk } from '../../../src/env/real/disk.js';
 import { commit, writeOf } from '../../engine/support/disk-writes.js';
-import { campaignTest } from '../../support/campaign-test.js';
 import { Fleet, portOf, SLOW_ELECTIONS, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
 import { letFilesGrow, makeSmallDisk } from '../../support/processes/small-disk.js';
@@ -49,57 +48,53 @@ async function fillUp(fleet: Fleet): Promise<void> {
   }
 }
 
-// `test/recovery/full-disk.virtual.test.ts` proves this in virtual time, and the tests below meet a real full disk.
-campaignTest(
-  'with the disk of one node full the others take writes, and it catches up once space is freed',
-  async () => {
-    const disk = await makeSmallDisk(DISK_MEGABYTES);
-    try {
-      await withFleet(
-        {
-          cluster: SLOW_ELECTIONS,
-          keys: 'spread',
-          dataDirectories: { [VICTIM]: join(disk.directory, 'data') },
-        },
-        async (fleet) => {
-          if (disk.wrapper.length > 0) {
-            fleet.process(VICTIM).signal('SIGTERM');
-            await fleet.process(VICTIM).end();
-            fleet.startNode(VICTIM, { wrapper: disk.wrapper });
-            await fleet.untilReady();
-          }
-          const load = await RecordedLoad.start(fleet, 'full disk');
-          await load.untilWritesFlow();
-          await fillUp(fleet);
-          await waitFor('the others to lead', TIMEOUT_MS, async () =>
-            (await fleet.groups('n1')).every(({ leader }) => leader !== null && leader !== VICTIM)
-              ? true
-              : undefined,
-          );
-          await load.untilWritesFlow();
-          load.nextRound();
-          const client = await connectRealClient('ioredis', portOf(fleet.node(VICTIM).resp));
-          expect(await client.call('SET', 'small', '1')).toBe('OK');
-          expect(await client.call('GET', 'small')).toBe('1');
-          client.close();
+test('with the disk of one node full the others take writes, and it catches up once space is freed', async () => {
+  const disk = await makeSmallDisk(DISK_MEGABYTES);
+  try {
+    await withFleet(
+      {
+        cluster: SLOW_ELECTIONS,
+        keys: 'spread',
+        dataDirectories: { [VICTIM]: join(disk.directory, 'data') },
+      },
+      async (fleet) => {
+        if (disk.wrapper.length > 0) {
+          fleet.process(VICTIM).signal('SIGTERM');
+          await fleet.process(VICTIM).end();
+          fleet.startNode(VICTIM, { wrapper: disk.wrapper });
+          await fleet.untilReady();
+        }
+        const load = await RecordedLoad.start(fleet, 'full disk');
+        await load.untilWritesFlow();
+        await fillUp(fleet);
+        await waitFor('the others to lead', TIMEOUT_MS, async () =>
+          (await fleet.groups('n1')).every(({ leader }) => leader !== null && leader !== VICTIM)
+            ? true
+            : undefined,
+        );
+        await load.untilWritesFlow();
+        load.nextRound();
+        const client = await connectRealClient('ioredis', portOf(fleet.node(VICTIM).resp));
+        expect(await client.call('SET', 'small', '1')).toBe('OK');
+        expect(await client.call('GET', 'small')).toBe('1');
+        client.close();
 
-          await disk.grow(fleet.process(VICTIM).pid);
-          await waitFor('room on the disk', TIMEOUT_MS, async () =>
-            (await diskState(fleet)) === 'full' ? undefined : true,
-          );
-          await waitFor('the node to lead again', TIMEOUT_MS, async () =>
-            (await fleet.groups('n1')).some(({ leader }) => leader === VICTIM) ? true : undefined,
-          );
-          await load.untilWritesFlow();
-          await load.stop();
-          await load.check();
-        },
-      );
-    } finally {
-      await disk.remove();
-    }
-  },
-);
+        await disk.grow(fleet.process(VICTIM).pid);
+        await waitFor('room on the disk', TIMEOUT_MS, async () =>
+          (await diskState(fleet)) === 'full' ? undefined : true,
+        );
+        await waitFor('the node to lead again', TIMEOUT_MS, async () =>
+          (await fleet.groups('n1')).some(({ leader }) => leader === VICTIM) ? true : undefined,
+        );
+        await load.untilWritesFlow();
+        await load.stop();
+        await load.check();
+      },
+    );
+  } finally {
+    await disk.remove();
+  }
+});
 
 test('a node that starts on a full disk serves reads, and accepts writes once space is freed', async () => {
   const disk = await makeSmallDisk(DISK_MEGABYTES);

@@ -207,7 +207,7 @@ describe('clients of coordinators and memory nodes', () => {
     expect([simple.status, await simple.text()]).toEqual([200, '']);
   });
 
-  // The test of a failed update kills a storage node too.
+  // The drill of the designs loses a storage node of this preset too.
   campaignTest('one of the memory nodes fails which contains the client data', async () => {
     await putAll('before');
     await system.kill('n2');

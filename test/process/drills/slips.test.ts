@@ -1,7 +1,6 @@
 /**
  * An operator's slips on real processes, each of which is undone. Meanwhile no node may call an acknowledged key absent, and
- * afterwards all are served. This varies `test/sim/faults/slips.test.ts`, `test/recovery/empty-directories.virtual.test.ts`,
- * `test/recovery/wrong-starts.virtual.test.ts` and `test/cli/backup/restore-beside-application.full.test.ts`.
+ * afterwards all are served. `sim/slips` varies them over the topologies.
  */
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
