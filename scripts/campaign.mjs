@@ -38,7 +38,8 @@ const SIZES = {
 };
 
 /** Matches the source of a test file that does more, or something else, in a campaign. */
-const SEARCH = /\/effort\.js|\/drill\.js|\/planted-bugs\.js|process\.env\.QUOIN_|'fast-check'/;
+const SEARCH =
+  /\/effort\.js|\/campaign-test\.js|\/drill\.js|\/planted-bugs\.js|process\.env\.QUOIN_|'fast-check'/;
 /** Matches the source of a test file that would leave a mount or a detached process behind if it were cut short. */
 const NEEDS_CLEANUP = /\/small-disk\.js|\/documented-cluster\.js|--detach/;
 const readSource = (path) => readFileSync(join(ROOT, path), 'utf8');
