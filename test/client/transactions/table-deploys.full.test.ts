@@ -181,7 +181,7 @@ test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
     const expectTrueOrWarned = async (code: Code): Promise<void> => {
       const [{ stale, missing, invalid }, isTrue] = [await code.table.check(), await areIndexesTrue(code)];
       expect([stale === 0, missing, invalid]).toEqual([isTrue, 0, 0]);
-      if (!isTrue) expect(warnings.join()).toContain(`table '${name}': a row stores`);
+      if (!isTrue) expect(warnings.join()).toContain(`table '${name}': the schema changes the stored value`);
     };
     let running: Code[] = [];
     for (const deploy of DEPLOYS) {
@@ -217,6 +217,8 @@ test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
       await table.rewrite();
       expect([await areIndexesTrue(code), await table.rewrite()]).toEqual([true, 0]);
     }
-    expect(warnings.filter((text) => !/a row stores|would convert the field/.test(text))).toEqual([]);
+    expect(warnings.filter((text) => !/changes the stored value|would convert the field/.test(text))).toEqual(
+      [],
+    );
   },
 );
