@@ -13,6 +13,17 @@ export const QUOIN_BIN = join(
   'quoin',
 );
 
+const running = new Set<Program>();
+
+/** Prints what a step that has not ended in time is waiting for. If the test shows no such report, the step's thread was blocked. */
+export function reportIfHanging(timeoutMs: number): void {
+  setTimeout(() => {
+    process.stdout.write(`the step still waits for: ${process.getActiveResourcesInfo().join(', ')}\n`);
+    for (const { output } of running)
+      process.stdout.write(`a child still runs, and has printed: ${output.slice(-1000)}\n`);
+  }, timeoutMs).unref();
+}
+
 /** A child process, which is killed when the step ends. */
 export class Program {
   output = '';
@@ -29,8 +40,10 @@ export class Program {
       });
     const kill = (): void => void this.#child.kill('SIGKILL');
     process.once('exit', kill);
+    running.add(this);
     this.#closed = once(this.#child, 'close').then(() => {
       this.#hasClosed = true;
+      running.delete(this);
       process.off('exit', kill);
     });
   }

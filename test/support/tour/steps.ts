@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { parentPort, Worker } from 'node:worker_threads';
 import { waitFor } from '../../../bench/support/wait.js';
 import type { Store } from '../../../src/index.js';
-import { Program, QUOIN_BIN, runQuoin } from './programs.js';
+import { Program, QUOIN_BIN, reportIfHanging, runQuoin } from './programs.js';
 
 // The name is in a variable, so that the compiler does not need the build.
 const PACKAGE = 'quoin';
@@ -160,10 +160,15 @@ const STEPS = {
   async shared() {
     const owner = await startWriter('sharingWriter');
     await using store = await openStore('./data', { shared: true });
+    // A `close` that hangs would hide the error before it, so the output says how far the step has come.
+    process.stdout.write('attached\n');
     assert.equal(store.socketPath === undefined, process.platform === 'win32');
     await checkKeys(store);
-    await checkKeys(store, await killWriter(owner));
+    const count = await killWriter(owner);
+    process.stdout.write('killed the owner\n');
+    await checkKeys(store, count);
     await writeKeys(store);
+    process.stdout.write('took over\n');
   },
 
   async backup() {
@@ -234,5 +239,6 @@ const STEPS = {
 
 export type TourStep = keyof typeof STEPS;
 
+if (NAME in STEPS) reportIfHanging(2 * TIMEOUT_MS);
 await { ...STEPS, ...ROLES }[NAME as TourStep]();
 process.stdout.write(`${NAME} has passed on ${process.platform}-${process.arch}\n`);
