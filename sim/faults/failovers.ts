@@ -7,6 +7,7 @@ import { type GroupDescription, hasManualFailover } from '../../src/cluster/map.
 import type { Clock } from '../../src/env/env.js';
 import { TakeoverResponder } from '../../src/replication/log/primary/failover/takeover-responder.js';
 import type { SimulatedCluster } from '../cluster.js';
+import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
 import { patchMethod } from '../patch.js';
 import type { Swarm } from '../swarm.js';
@@ -17,6 +18,25 @@ const LATE_ORDER_MEAN_MS = 1000;
 /** A manual failover may discard a write that a read has returned. Only runs that have drawn it have no clients that check reads. */
 export function mayFailOver(swarm: Swarm, group: GroupDescription): boolean {
   return swarm.hasManualFailover || !hasManualFailover(group);
+}
+
+/** The loss of a primary's log discards the same writes as a manual failover, so it needs a replica that has all that reads can have seen. */
+export function mayLoseLogEnd(
+  { layout, monitor }: Pick<SimulatedCluster, 'layout' | 'monitor'>,
+  swarm: Swarm,
+  node: ClusterNode,
+): boolean {
+  if (!swarm.awaitsReplica) return true;
+  const checked = layout.groups.filter((group) => !mayFailOver(swarm, group)).map(({ id }) => id);
+  const { replicas } = monitor;
+  return replicas
+    .filter((own) => own.node === node && checked.includes(own.replica.group))
+    .every(({ replica: { logNumber, appliedIndex } }) =>
+      replicas.some(
+        ({ node: other, replica }) =>
+          other !== node && replica.logNumber === logNumber && replica.groupLog.lastIndex() >= appliedIndex,
+      ),
+    );
 }
 
 /** Passes each order for a member to `intercept`, which decides when it arrives. Returns a function that ends this. */

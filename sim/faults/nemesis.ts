@@ -9,6 +9,7 @@ import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
 import type { SeededRandom } from '../env/random.js';
 import type { Swarm } from '../swarm.js';
+import { mayLoseLogEnd } from './failovers.js';
 import { fillDisks } from './full-disks.js';
 import { maySpareNode } from './last-copies.js';
 
@@ -194,7 +195,11 @@ export class Nemesis {
   }
 
   #mayLose(node: ClusterNode, what: 'log' | 'disk'): boolean {
-    return maySpareNode(this.#cluster, node) && mayForgetPromises(this.#cluster, node, what);
+    return (
+      maySpareNode(this.#cluster, node) &&
+      mayForgetPromises(this.#cluster, node, what) &&
+      mayLoseLogEnd(this.#cluster, this.#swarm, node)
+    );
   }
 
   wipeNode(node: ClusterNode): void {
@@ -253,6 +258,7 @@ export class Nemesis {
     const isMuch = victims.length === 1 && random.chance(0.6);
     for (const node of victims) {
       if (!maySpareNode(this.#cluster, node) || !mayDamageLog(this.#cluster, node, isMuch)) continue;
+      if (isMuch && !mayLoseLogEnd(this.#cluster, this.#swarm, node)) continue;
       this.counters.rottenLogs++;
       this.#cluster.rot(node, isMuch ? random : undefined);
       this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));

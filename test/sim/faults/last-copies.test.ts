@@ -1,5 +1,6 @@
 /** The rule that keeps a fault from taking the last copy, on replicas that are only described. */
 import { expect, test } from 'vitest';
+import { mayLoseLogEnd } from '../../../sim/faults/failovers.js';
 import { mayLoseStore } from '../../../sim/faults/last-copies.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 
@@ -28,3 +29,20 @@ test.each([false, true])('a store may be lost unless the only other copy has div
   };
   expect(mayLoseStore(cluster as never, replicas[0]!.node as never)).toBe(!hasDiverged);
 });
+
+test.each([
+  [9, false, true],
+  [8, false, false],
+  [8, true, true],
+])(
+  'a primary that has applied 9 entries, beside a replica with %i and with manual failovers %s, may lose its log: %s',
+  (lastIndex, hasManualFailover, mayLose) => {
+    const replicas = [9, lastIndex].map((index) => ({
+      node: {},
+      replica: { group: 1, logNumber: 1, appliedIndex: index, groupLog: { lastIndex: () => index } },
+    }));
+    const cluster = { layout: { groups: [{ id: 1, name: 'shard0' }] }, monitor: { replicas } };
+    const swarm = { awaitsReplica: true, hasManualFailover };
+    expect(mayLoseLogEnd(cluster as never, swarm as never, replicas[0]!.node as never)).toBe(mayLose);
+  },
+);
