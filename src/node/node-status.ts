@@ -195,6 +195,10 @@ export class StatusService implements StatusApi {
     return node === this.#parts.self || this.#parts.peers.connected(node);
   }
 
+  getPeerStart({ id, incarnation }: NodeDescription): number | undefined {
+    return this.#resources.starts.seen(id, incarnation)?.number;
+  }
+
   digestOfSlot(slot: number): number {
     const { logs, known } = this.#parts;
     return logs.computeDigest(slot, known.current?.slotOwners[slot] ?? 0);

@@ -315,6 +315,8 @@ export interface StatusApi {
   measureQueues(): QueueReport;
   /** Returns whether a peer is connected. For this node itself it is true. */
   peerConnected(node: NodeId): boolean;
+  /** Returns the number of the latest start of another node that this one has seen. */
+  getPeerStart(node: NodeDescription): number | undefined;
   /** Returns the digest of a slot in this node's replica (for tests and `DEBUG`). */
   digestOfSlot(slot: number): number;
 }

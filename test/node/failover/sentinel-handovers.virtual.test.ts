@@ -222,6 +222,19 @@ test('after a kill, an ioredis that is slow to reconnect gets no event for ten s
   await ioredis.hears('mymaster', 10_000);
 });
 
+test('ioredis gets the time to reconnect although no tick of a Sentinel has found the restarted master down', async () => {
+  const { world, first, connect, untilSwitched } = await startCluster(5);
+  // This node is no member of the master's group, so it expects no heartbeats.
+  const sentinel = (first + 3) % 5;
+  const ioredis = await connect(sentinel, 'CLIENT SETINFO LIB-NAME ioredis', SUBSCRIBE);
+  vi.spyOn(world.nodes.get(sentinel)!.status, 'peerConnected').mockReturnValue(true);
+  world.crash(first);
+  await world.start(first, { electionTimeoutMs, heartbeatIntervalMs });
+  await untilSwitched();
+  await world.pass(5000);
+  expect(ioredis.received).toBe('');
+});
+
 test('a stopping master that hangs before its connections have closed delays the event by two seconds', async () => {
   const { world, site, first, other, connect, hang } = await startCluster();
   const ioredis = await connect(other, 'CLIENT SETINFO LIB-NAME ioredis', SUBSCRIBE);

@@ -334,6 +334,7 @@ function createStatus(node: FakeNode): StatusApi {
       entriesApplied: store.version,
     }),
     peerConnected,
+    getPeerStart: () => 1,
     digestOfSlot: () => 0,
   };
 }

@@ -27,6 +27,7 @@ export class Handovers {
   readonly #lookups = new Map<WriteDrain, () => void>();
   /** The last master that this node has known, with its group and the last tick at which it was the master. */
   #master: NodeDescription | undefined;
+  #masterStart: number | undefined;
   #group = 0;
   #seenAtMs = 0;
   #closedAtMs = -Infinity;
@@ -62,9 +63,14 @@ export class Handovers {
 
   /** Called with the current master and the group that it leads, before any client learns of it. */
   noteMaster(master: NodeDescription, group: number, nowMs: number): void {
+    const { status } = this.#node;
+    // A restart has closed the master's connections, also if no tick has found its link down.
+    if (this.#master !== undefined && status.getPeerStart(this.#master) !== this.#masterStart)
+      this.#closedAtMs = nowMs;
     if (this.#master !== undefined && this.#master.resp !== master.resp)
       this.#switch(this.#master, master, nowMs);
     this.#master = master;
+    this.#masterStart = status.getPeerStart(master);
     this.#group = group;
     this.#seenAtMs = nowMs;
     this.#hasFailedLookup = false;
