@@ -10,7 +10,7 @@ import { splitAddress } from '../base/network/address.js';
 import type { ChannelConnector } from '../client/channels/connector.js';
 import { CALLER_CLOCK } from '../client/transport/caller-clock.js';
 import { authenticateConnection } from '../client/transport/login.js';
-import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
+import { type MessageListener, RespClient, toHandshakeError } from '../client/transport/resp-client.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { readWholeFile } from '../env/real/platform/busy-files.js';
 
@@ -56,7 +56,7 @@ export class EmbeddedChannelConnector implements ChannelConnector {
       return client;
     } catch (error) {
       client.close();
-      throw error;
+      throw toHandshakeError(error);
     }
   }
 

@@ -14,7 +14,7 @@ import { builtinModule } from '../platform.js';
 import { abortableDelay, linkSignals, unlessAborted } from '../signals.js';
 import type { Login } from '../transport/login.js';
 import { handshake } from '../transport/node-link.js';
-import { type MessageListener, RespClient } from '../transport/resp-client.js';
+import { type MessageListener, RespClient, toHandshakeError } from '../transport/resp-client.js';
 
 export interface ChannelConnector {
   /** Makes a connection that speaks RESP3. Rejects with `QuoinError`. */
@@ -160,7 +160,7 @@ export class ClusterChannelConnector implements ChannelConnector {
       return client;
     } catch (error) {
       client.close();
-      throw error;
+      throw toHandshakeError(error);
     }
   }
 }

@@ -17,7 +17,7 @@ import {
 } from '../../base/network/address.js';
 import { SERVES_HTTP } from '../../base/network/shared-port.js';
 import { authenticateConnection, type Login } from '../transport/login.js';
-import { type RespArgument, RespClient } from '../transport/resp-client.js';
+import { type RespArgument, RespClient, toHandshakeError } from '../transport/resp-client.js';
 import { parseErrorReply } from '../transport/resp-errors.js';
 import { RespError, type RespValue } from '../transport/resp-reader.js';
 import { type FoundNode, findNode } from '../transport/single-request.js';
@@ -157,15 +157,12 @@ export async function querySeed(
       });
     return { ...info, seed, reply: request && (await sendWithTimeout(client, request)) };
   } catch (error) {
-    // No write was sent, so the outcome cannot be unknown.
-    if (error instanceof QuoinError && error.code === 'OUTCOME_UNKNOWN')
-      throw new QuoinError('UNREACHABLE', error.message, { cause: error });
     if (error instanceof QuoinError && error.code === 'PROTOCOL_ERROR')
       throw new QuoinError('PROTOCOL_ERROR', `${host}:${port} does not speak the Redis protocol`, {
         cause: error,
         remedy: "Give a node's Redis port; when this is its HTTP port, begin the address with http://.",
       });
-    throw error;
+    throw toHandshakeError(error);
   } finally {
     open.delete(client);
     client.close();

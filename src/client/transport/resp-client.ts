@@ -88,6 +88,12 @@ const READ_BYTES = 64 * 1024;
 /** All connections read through one buffer: the reader copies what it gives out. */
 let readBuffer: Buffer | undefined;
 
+/** A handshake writes nothing, so a connection that is lost during one leaves no outcome unknown, and the caller may try again. */
+export function toHandshakeError(error: unknown): unknown {
+  if (!(error instanceof QuoinError) || error.code !== 'OUTCOME_UNKNOWN') return error;
+  return new QuoinError('UNREACHABLE', error.message, { cause: error });
+}
+
 export class RespClient {
   /** Whether the handshake has shown that the node has `QUOIN.COMMIT`. */
   takesCommits = false;
