@@ -1,13 +1,15 @@
 /** Messages through `quoin/client` and embedded stores, to one node. */
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { LOCAL_ADMINISTRATOR } from '../../src/api/auth/local-login.js';
 import { startHttpServer } from '../../src/api/http/index.js';
 import { startRespServer } from '../../src/api/resp/server.js';
+import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from '../../src/api/resp/wire/messages.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { splitAddress } from '../../src/base/network/address.js';
 import { ClientChannels } from '../../src/client/channels/channels.js';
@@ -80,66 +82,76 @@ test('a subscription reconnects after a lost connection, and yields a "missed" e
   expect((await subscription.next()).value).toEqual({ type: 'message', message: Buffer.from('after') });
 });
 
-/** Forwards connections to a node. After `resetNext`, one is reset at its first request, as by a node that is killed just then. */
-async function startForwarder(target: string) {
-  let isResetDue = false;
+/** What a node can do to a new connection at its first request, without rejecting the client for good. */
+const HANDSHAKE_FAILURES = {
+  'is reset': (socket: Socket) => socket.resetAndDestroy(),
+  'finds the node full': (socket: Socket) => socket.end(MAX_CLIENTS),
+  'finds its address at the limit': (socket: Socket) => socket.end(MAX_CLIENTS_OF_ADDRESS),
+};
+
+/** Forwards connections to a node, except the next one after each call of `failNext`. */
+async function startForwarder(target: string, fail: (socket: Socket) => void) {
+  let isFailureDue = false;
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
-    if (isResetDue) socket.once('data', () => socket.resetAndDestroy());
+    if (isFailureDue) socket.once('data', () => fail(socket));
     else pipeline(socket, createConnection(splitAddress(target)), socket, () => undefined);
-    isResetDue = false;
+    isFailureDue = false;
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
   return {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
-    resetNext: () => (isResetDue = true),
+    failNext: () => (isFailureDue = true),
   };
 }
 
-/** Each opens channels whose connections go to the address `resp`. */
+/** Each opens channels whose connections go to the given address, and log in with a password. */
 const CHANNEL_USERS = {
   'a client': async (node: FakeNode, resp: string) => {
     const http = await startHttpServer({ node, address: '127.0.0.1:0' });
     onTestFinished(() => http.close());
     setAddresses([node], [resp], [http.address]);
-    return connect({ nodes: [`http://${http.address}`] });
+    return connect({ nodes: [`http://default:secret@${http.address}`] });
   },
   'an embedded store': async (_: FakeNode, address: string) => {
     const dataDir = await mkdtemp(join(tmpdir(), 'quoin-channels-'));
     onTestFinished(() => rm(dataDir, { recursive: true }));
     await writeFile(
       join(dataDir, 'local-login.json'),
-      JSON.stringify({ address, isEncrypted: false, password: '' }),
+      JSON.stringify({ address, isEncrypted: false, password: 'secret' }),
     );
     const node = { running: true, dataDir, connectToThread: () => undefined };
     return new ClientChannels(new EmbeddedChannelConnector([node], undefined), LIMITS.requestTimeoutMs);
   },
 };
 
-test.each(Object.entries(CHANNEL_USERS))(
-  '%s goes on publishing and subscribing after it loses a connection during the handshake',
-  async (_, openChannels) => {
-    const node = new FakeNode();
-    const resp = await startRespServer({ node, address: '127.0.0.1:0' });
-    onTestFinished(() => resp.close());
-    const forwarder = await startForwarder(resp.address);
-    const channels = await openChannels(node, forwarder.address);
-    const other = await RespSocket.connect(resp.address);
-    onTestFinished(() => {
-      channels.close();
-      other.close();
-    });
-    forwarder.resetNext();
-    expect(await channels.publish('news', 'a')).toBe(0);
-    const subscription = channels.subscribe('news');
-    await subscription.ready();
-    forwarder.resetNext();
-    expect(await other.command('CLIENT', 'KILL', 'TYPE', 'pubsub')).toBe(1);
-    expect(await subscription.next()).toEqual({ done: false, value: { type: 'missed' } });
-    expect(await channels.publish('news', 'b')).toBe(1);
-  },
-);
+describe.each(Object.entries(CHANNEL_USERS))('%s', (_, openChannels) => {
+  test.each(Object.entries(HANDSHAKE_FAILURES))(
+    'goes on publishing and subscribing after a new connection %s',
+    async (_, fail) => {
+      const node = new FakeNode();
+      const resp = await startRespServer({ node, address: '127.0.0.1:0' });
+      onTestFinished(() => resp.close());
+      const forwarder = await startForwarder(resp.address, fail);
+      const channels = await openChannels(node, forwarder.address);
+      const other = await RespSocket.connect(resp.address);
+      onTestFinished(() => {
+        channels.close();
+        other.close();
+      });
+      await other.command('ACL', 'SETUSER', LOCAL_ADMINISTRATOR, 'on', '>secret', '&*', '+@all');
+      forwarder.failNext();
+      expect(await channels.publish('news', 'a')).toBe(0);
+      const subscription = channels.subscribe('news');
+      await subscription.ready();
+      forwarder.failNext();
+      expect(await other.command('CLIENT', 'KILL', 'TYPE', 'pubsub')).toBe(1);
+      expect(await subscription.next()).toEqual({ done: false, value: { type: 'missed' } });
+      expect(await channels.publish('news', 'b')).toBe(1);
+    },
+  );
+});
 
 test('a subscription fails with NOT_PERMITTED for a denied channel, UNREACHABLE without nodes', async () => {
   useLoopTime();

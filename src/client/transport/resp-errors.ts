@@ -26,6 +26,8 @@ const CODES_BY_PREFIX: Readonly<Record<string, ErrorCode>> = {
 const NEEDS_TLS = /^ERR (this port needs .*)/;
 const TLS_REMEDY =
   'Begin the address with rediss://, and name the files that are needed with the options ca, cert and key.';
+/** A full port sends this, in the words of Redis, before any request. It must not pass for the rejection of a password. */
+const TOO_MANY_CLIENTS = /^ERR max number of clients\b/;
 const UNNAMED = 'The message says what was wrong; a node of this version also names the error.';
 
 export function parseErrorReply(error: RespError): QuoinError {
@@ -34,7 +36,7 @@ export function parseErrorReply(error: RespError): QuoinError {
     return new QuoinError('UNREACHABLE', needsTls, { cause: error, remedy: TLS_REMEDY });
   const [, prefix = '', message = '', code] = /^(\S+) ?(.*?)(?: \[([A-Z_]+)\])?$/s.exec(error.message) ?? [];
   if (isErrorCode(code)) return new QuoinError(code, message, { cause: error });
-  const likely = CODES_BY_PREFIX[prefix];
+  const likely = TOO_MANY_CLIENTS.test(error.message) ? 'OVERLOADED' : CODES_BY_PREFIX[prefix];
   if (likely !== undefined) return new QuoinError(likely, message, { cause: error });
   return new QuoinError('INTERNAL', message, { cause: error, remedy: UNNAMED });
 }
