@@ -2,12 +2,12 @@
 
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { type ResourceLimits, Worker } from 'node:worker_threads';
+import type { ResourceLimits, Worker } from 'node:worker_threads';
 import { QuoinError } from '../base/errors.js';
 import { computeHeapSizes } from '../base/memory/budget.js';
 import { isBunOrDeno } from '../base/runtime.js';
 import { sourceUrl } from '../base/source-folder.js';
-import { guardNextWorker, parkWorkerAtExit } from '../env/real/exit-guard.js';
+import { GuardedWorker, parkWorkerAtExit } from '../env/real/exit-guard.js';
 import { computeEmbeddedBudget } from '../env/real/memory.js';
 import type { NodeSettings } from './node-settings.js';
 import type { WorkerStart } from './protocol.js';
@@ -26,13 +26,14 @@ export function startWorker(
       remedy:
         "Have your bundler leave the package 'quoin' outside (external), and install it beside the bundle.",
     });
-  guardNextWorker();
   const options = { workerData, name, resourceLimits };
-  if (isBunOrDeno()) return new Worker(script, options);
+  if (isBunOrDeno()) return new GuardedWorker(script, options);
   // Unlike `import`, `require` reads without the thread pool, which the application may fill. Yarn's loader needs `import`.
   const isRequired = process.features.require_module && !('pnp' in process.versions);
   const entry = isRequired ? `require(${JSON.stringify(fileURLToPath(script))})` : script;
-  return startWithoutPreloads((flags) => new Worker(entry, { ...options, ...flags, eval: isRequired }));
+  return startWithoutPreloads(
+    (flags) => new GuardedWorker(entry, { ...options, ...flags, eval: isRequired }),
+  );
 }
 
 const NODE_SCRIPT = 'embed/worker.js';

@@ -57,6 +57,7 @@ test.each(ENGINES)(
 test.each([
   ['worker', 'exit', 7],
   ['worker', 'throw', 1],
+  ['worker', 'terminate', 0],
   ['main', 'throw', 'SIGABRT'],
 ])('a process ends during a commit of its %s thread, by %s', async (thread, ending, outcome) => {
   const directory = temporaryDirectory();

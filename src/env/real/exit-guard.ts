@@ -3,26 +3,35 @@
  * thread when it exits, so `process.exit()` and an uncaught exception would otherwise hang forever.
  *
  * An exiting thread waits until its workers have finished such work. Its own work cannot finish, so it aborts the process.
+ * A worker that is terminated during such work would never end either, so `terminate` waits in the same way.
  *
  * Node.js also aborts if it terminates a thread inside its HTTP parser. So a worker that serves HTTP is parked before the exit.
  */
 import { writeSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
 import { inspect } from 'node:util';
-import { getEnvironmentData, isMainThread, setEnvironmentData, type Worker } from 'node:worker_threads';
+import {
+  getEnvironmentData,
+  isMainThread,
+  setEnvironmentData,
+  Worker,
+  type WorkerOptions,
+} from 'node:worker_threads';
 import { isBunOrDeno } from '../../base/runtime.js';
 
 const STATE_NAME = 'quoin/exit-guard';
-/** The positions in the state that a thread shares with its workers. */
+/** The positions in the state that a thread shares with one of its workers. */
 const HOLDS = 0;
 const IS_EXITING = 1;
 const MAX_WAIT_MS = 30_000;
+const POLL_MS = 10;
 /** A worker that takes longer to park is busy outside the parser. */
 const PARK_WAIT_MS = 1000;
 
 const createState = (): Int32Array => new Int32Array(new SharedArrayBuffer(8));
 const inherited: unknown = isMainThread ? undefined : getEnvironmentData(STATE_NAME);
 const own = inherited instanceof Int32Array ? inherited : createState();
-const ofWorkers = createState();
+const ofWorkers = new Set<Int32Array>();
 const workersToPark = new Set<Worker>();
 let isWatching = false;
 let uncaught: unknown;
@@ -32,13 +41,12 @@ export function isLoopHeld(): boolean {
   return Atomics.load(own, HOLDS) > 0;
 }
 
-/** Returns false if a worker has not finished in time. */
-function waitForWorkers(): boolean {
-  Atomics.store(ofWorkers, IS_EXITING, 1);
+/** Returns false if the worker has not finished in time. */
+function waitForWorker(state: Int32Array): boolean {
   for (;;) {
-    const holds = Atomics.load(ofWorkers, HOLDS);
+    const holds = Atomics.load(state, HOLDS);
     if (holds === 0) return true;
-    if (Atomics.wait(ofWorkers, HOLDS, holds, MAX_WAIT_MS) === 'timed-out') return false;
+    if (Atomics.wait(state, HOLDS, holds, MAX_WAIT_MS) === 'timed-out') return false;
   }
 }
 
@@ -51,7 +59,8 @@ function parkWorkers(): void {
 }
 
 function handleExit(): void {
-  const mayExit = waitForWorkers() && !isLoopHeld();
+  for (const state of ofWorkers) Atomics.store(state, IS_EXITING, 1);
+  const mayExit = [...ofWorkers].every(waitForWorker) && !isLoopHeld();
   parkWorkers();
   if (mayExit || !isMainThread) return;
   try {
@@ -73,10 +82,27 @@ function watchExit(): void {
   process.prependListener('exit', handleExit);
 }
 
-/** Makes this thread's exit wait for the worker that it starts next. */
-export function guardNextWorker(): void {
-  watchExit();
-  setEnvironmentData(STATE_NAME, ofWorkers);
+/** A worker that finishes the work of `holdLoop` before it is terminated, and before this thread exits. */
+export class GuardedWorker extends Worker {
+  readonly #state: Int32Array;
+
+  constructor(entry: string | URL, options: WorkerOptions) {
+    const state = createState();
+    setEnvironmentData(STATE_NAME, state);
+    super(entry, options);
+    // The worker has copied the data. The next one must not inherit this state, which may say that it is exiting.
+    setEnvironmentData(STATE_NAME, false);
+    this.#state = state;
+    watchExit();
+    ofWorkers.add(state);
+    this.once('exit', () => ofWorkers.delete(state));
+  }
+
+  override async terminate(): Promise<number> {
+    Atomics.store(this.#state, IS_EXITING, 1);
+    while (ofWorkers.has(this.#state) && Atomics.load(this.#state, HOLDS) > 0) await delay(POLL_MS);
+    return await super.terminate();
+  }
 }
 
 /** When this thread exits, the worker gets an `Int32Array`, which it must pass to `parkThread`. */

@@ -1,7 +1,7 @@
-/** Ends its process in the middle of a throttled commit: `node exiting-writer DIRECTORY main|worker exit|throw`. */
-import { isMainThread, parentPort, Worker } from 'node:worker_threads';
+/** Ends its process in the middle of a throttled commit: `node exiting-writer DIRECTORY main|worker exit|throw|terminate`. */
+import { isMainThread, parentPort } from 'node:worker_threads';
 import type { DiskWrite } from '../../../src/engine/types.js';
-import { guardNextWorker } from '../../../src/env/real/exit-guard.js';
+import { GuardedWorker } from '../../../src/env/real/exit-guard.js';
 import { writeOf } from './disk-writes.js';
 import { openLmdb } from './lmdb.js';
 
@@ -19,8 +19,8 @@ function* generateWrites(): Generator<DiskWrite> {
 }
 
 if (isMainThread && thread === 'worker') {
-  guardNextWorker();
-  new Worker(new URL(import.meta.url), { argv: [directory] }).on('message', end);
+  const worker = new GuardedWorker(new URL(import.meta.url), { argv: [directory] });
+  worker.once('message', ending === 'terminate' ? () => void worker.terminate() : end);
 } else {
   const store = openLmdb(directory);
   store.openTable('a');
