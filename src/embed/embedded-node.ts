@@ -9,7 +9,7 @@
  * - every call settles, with an answer or with an error, even when the thread dies. A write that was sent and not answered ends
  *   with OUTCOME_UNKNOWN;
  * - a node that has ended accepts no call, has no thread and holds no lock on its directory;
- * - `close` always resolves: a thread that does not end in time is terminated.
+ * - `close` terminates a thread that does not end in time. Only a thread that dies during a commit can never be joined.
  */
 
 import type { Socket } from 'node:net';
