@@ -3,6 +3,7 @@
 import type { Release } from '../src/base/levels.js';
 import { SILENT_LOGGER } from '../src/base/logger.js';
 import { splitAddress } from '../src/base/network/address.js';
+import { fitLeaderSilenceMs } from '../src/config/parse.js';
 import { defaultConfiguration, type NodeConfiguration } from '../src/config/types.js';
 import type { Env } from '../src/env/env.js';
 import { createNode } from '../src/node/create-node.js';
@@ -115,7 +116,7 @@ const RAISE_LEVEL_AFTER_MS = 200;
 /** Applies to runs in which engines lose slots. */
 const SCRUB_INTERVAL_MS = 3000;
 
-function buildConfiguration(start: NodeStart): NodeConfiguration {
+export function buildConfiguration(start: NodeStart): NodeConfiguration {
   const { id, addresses, swarm } = start;
   const address = addresses[start.index] ?? '';
   const host = splitAddress(address).host;
@@ -145,6 +146,7 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
       leaseReads: swarm.leaseReads,
       electionTimeoutMs: swarm.electionTimeoutMs,
       heartbeatIntervalMs: swarm.heartbeatIntervalMs,
+      leaderSilenceMs: fitLeaderSilenceMs(swarm.heartbeatIntervalMs, swarm.electionTimeoutMs),
     },
     storage: {
       ...defaults.storage,

@@ -150,6 +150,14 @@ export function parseEngine(text: string): EngineKind {
   throw new QuoinError('USAGE', `--db-type ${text}: must be ${ENGINE_CHOICE}`);
 }
 
+/** Returns the valid `leaderSilence` that is closest to the default. */
+export function fitLeaderSilenceMs(heartbeatIntervalMs: number, electionTimeoutMs: number): number {
+  return Math.min(
+    Math.max(DEFAULT_LEADER_SILENCE_MS, MIN_HEARTBEATS * heartbeatIntervalMs),
+    electionTimeoutMs,
+  );
+}
+
 /** When `electionTimeout` is configured and `leaderSilence` is not, the election time-out is used for both. */
 function leaderTimeouts({
   electionTimeout,
@@ -160,8 +168,8 @@ function leaderTimeouts({
   'electionTimeoutMs' | 'leaderSilenceMs'
 > {
   const electionTimeoutMs = electionTimeout ?? DEFAULT_ELECTION_TIMEOUT_MS;
-  const shortMs = Math.max(DEFAULT_LEADER_SILENCE_MS, MIN_HEARTBEATS * heartbeatInterval);
-  const leaderSilenceMs = leaderSilence ?? electionTimeout ?? Math.min(shortMs, electionTimeoutMs);
+  const leaderSilenceMs =
+    leaderSilence ?? electionTimeout ?? fitLeaderSilenceMs(heartbeatInterval, electionTimeoutMs);
   return { electionTimeoutMs, leaderSilenceMs };
 }
 

@@ -4,7 +4,9 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { DESIGNS, type DesignName, drawShortRun } from '../../sim/draws/designs.js';
 import { drawPlainSwarm } from '../../sim/draws/plain.js';
 import { SeededRandom } from '../../sim/env/random.js';
+import { buildConfiguration, type NodeStart } from '../../sim/node.js';
 import { runSimulation } from '../../sim/run.js';
+import { buildFromValue } from '../../src/config/parse.js';
 import { defaultConfiguration } from '../../src/config/types.js';
 import { NodeLifecycle } from '../../src/node/lifecycle.js';
 import { variants } from '../support/effort.js';
@@ -49,6 +51,19 @@ describe.each([false, true])('the seeds of the product, with updates: %s', (upda
     );
     expect(shipped.length / seeds.length).toBeCloseTo(0.5, 0.6);
   });
+});
+
+it('every seed has timers that a configuration file may have', () => {
+  for (const { swarm } of drawSeeds('product')) {
+    const start = { id: 'n1', index: 0, addresses: ['127.0.0.1:9001'], firstAddresses: [], swarm };
+    const { cluster } = buildConfiguration(start as Partial<NodeStart> as NodeStart);
+    const timers = {
+      electionTimeout: `${cluster.electionTimeoutMs}ms`,
+      heartbeatInterval: `${cluster.heartbeatIntervalMs}ms`,
+      leaderSilence: `${cluster.leaderSilenceMs}ms`,
+    };
+    expect(() => buildFromValue({ cluster: timers }, 'the seed', undefined)).not.toThrow();
+  }
 });
 
 it.each(['mencius', 'primary'] as const)('every seed of the design %s has that replication', (design) => {
