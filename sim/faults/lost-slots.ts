@@ -81,7 +81,8 @@ export class LostSlots {
     const slot = this.#cluster.slotOfKey(this.#random.pick(this.#keys()));
     const victim = this.#getVictim(slot);
     const replica = victim.state === 'running' ? this.#holderOn(victim, slot) : undefined;
-    if (replica === undefined) return;
+    // A repair trusts the records that it has kept and their marks of damage. No engine loses both without a trace.
+    if (replica === undefined || replica.machine.missingSlots.has(slot)) return;
     this.#cluster.within(victim.id, () => {
       if (!mayDamageSlot(this.#cluster, victim, slot) || !replica.slots.repair([slot])) return;
       replica.machine.transfers.clearSlot(slot);

@@ -95,6 +95,12 @@ describe('a short seed keeps every guarantee', () => {
     expect(calls.filter(([isAtRest]) => isAtRest).length / calls.length).toBeGreaterThan(0.2);
   });
 
+  it('when a slot whose store was rebuilt is chosen to be lost', async () => {
+    const result = await runSimulation({ seed: '31300374', ...drawShortRun('eventual', '31300374') });
+    expect(result.violation).toBeUndefined();
+    expect(result.switches).toEqual(expect.arrayContaining(['damaged stores', 'lost slots']));
+  });
+
   it.each(OTHER_DESIGNS)('of the design %s', async (design) => {
     const result = await runSimulation({ seed: '2', ...drawShortRun(design, '2'), nodes: 3, steps: 3000 });
     expect(result.violation).toBeUndefined();
