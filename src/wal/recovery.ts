@@ -72,11 +72,10 @@ interface FoundSegment {
 }
 
 /** Finds the segments and reads their headers; the last one may be unfinished. */
-function findSegments(
-  disk: Disk,
-  directory: string,
-  owner: number,
-): { found: FoundSegment[]; unfinished: string | undefined } {
+function findSegments({ disk, directory, owner, manifest }: RecoveryOptions): {
+  found: FoundSegment[];
+  unfinished: string | undefined;
+} {
   const names = disk.list(directory);
   const numbers = names.map(parseSegmentName).filter((number) => number !== undefined);
   if (numbers.length === 0) {
@@ -108,7 +107,9 @@ function findSegments(
       unfinished = path;
       continue;
     }
-    if (recognized === 0) throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not a log of Quoin`);
+    // The damage may have hit the magic of the only segment.
+    if (recognized === 0 && manifest?.hasReached(number) !== true)
+      throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not a log of Quoin`);
     throw damaged(path, 0, 'the segment header fails its checksum');
   }
   for (let i = 0; i < found.length; i++) {
@@ -222,7 +223,7 @@ export interface RecoveryOptions {
 /** Reads the log in `directory`, cuts off a torn tail, and makes the content that it returns durable. */
 export function recover(options: RecoveryOptions): Recovered {
   const { disk, directory, use, find, manifest, endMarker } = options;
-  const { found, unfinished } = findSegments(disk, directory, options.owner);
+  const { found, unfinished } = findSegments(options);
   manifest?.check(directory, found[found.length - 1]?.number ?? 0);
   const replay = new Replay(use, find);
   const segments: LogSegment[] = [];

@@ -347,6 +347,15 @@ describe('A directory that holds something else', () => {
     refused([['0000000001.log', Buffer.from('short')]], 'FOREIGN_DIRECTORY');
   });
 
+  it('is told from a log whose only segment has a damaged magic', () => {
+    const { harness } = logOf(['a']);
+    const files = harness.disk.snapshot();
+    const segment = Buffer.from(files.get(ONE)!);
+    segment[3]! ^= 1;
+    harness.disk.load(new Map(files).set(ONE, segment));
+    expect(() => harness.restart()).toThrow(expect.objectContaining({ code: 'LOG_DAMAGED' }));
+  });
+
   it('is taken when it is the root of a fresh file system', () => {
     const harness = open([['lost+found', Buffer.alloc(0)]]);
     expect(harness.restart().groups()).toEqual([]);
