@@ -77,6 +77,11 @@ export class EndMarker {
     return this.#known?.syncsLater === true ? this.#known.sequence : undefined;
   }
 
+  /** The salt of the segment in which the log was known to end when it was opened. */
+  get salt(): number | undefined {
+    return this.#known?.salt;
+  }
+
   /** Throws LOG_DAMAGED when the log is not the one that the marker describes, or ends before it. */
   check(
     directory: string,

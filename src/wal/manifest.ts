@@ -40,11 +40,6 @@ export class LogManifest {
     this.isOld = !stored.isSealed;
   }
 
-  /** Returns whether this log has had a segment with this number. */
-  hasReached(segment: number): boolean {
-    return segment <= this.#newestSegment;
-  }
-
   /** Throws LOG_DAMAGED when the log in `directory` has lost its end. `newestSegment`: the newest one found, 0 for none. */
   check(directory: string, newestSegment: number): void {
     if (newestSegment >= this.#newestSegment) return;

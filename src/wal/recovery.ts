@@ -42,7 +42,7 @@ import {
 import type { FindSegment, GroupState } from './group-state.js';
 import type { LogManifest } from './manifest.js';
 import { Replay } from './replay.js';
-import { batchEnd, findLaterBatch, firstNonZero } from './scan.js';
+import { batchEnd, findLaterBatch, firstNonZero, recoverSalt } from './scan.js';
 import { LogSegment } from './segment.js';
 
 export interface Recovered {
@@ -65,6 +65,13 @@ function isUnfinished(bytes: Buffer): boolean {
   return firstNonZero(bytes, 0) === -1 || SEGMENT_MAGIC.compare(bytes, 0, known, 0, known) === 0;
 }
 
+/** Returns whether a file without the magic is a segment nevertheless, because the rest of its header or a batch is valid. */
+function isDamagedSegment(disk: Disk, path: string, header: Buffer, markedSalt: number | undefined): boolean {
+  const withMagic = Buffer.concat([SEGMENT_MAGIC, header.subarray(SEGMENT_MAGIC.length)]);
+  if (decodeSegmentHeader(withMagic) !== undefined) return true;
+  return markedSalt !== undefined && recoverSalt(disk.read(path), markedSalt) !== undefined;
+}
+
 interface FoundSegment {
   readonly number: number;
   readonly path: string;
@@ -72,7 +79,7 @@ interface FoundSegment {
 }
 
 /** Finds the segments and reads their headers; the last one may be unfinished. */
-function findSegments({ disk, directory, owner, manifest }: RecoveryOptions): {
+function findSegments({ disk, directory, owner, endMarker }: RecoveryOptions): {
   found: FoundSegment[];
   unfinished: string | undefined;
 } {
@@ -107,8 +114,7 @@ function findSegments({ disk, directory, owner, manifest }: RecoveryOptions): {
       unfinished = path;
       continue;
     }
-    // The damage may have hit the magic of the only segment.
-    if (recognized === 0 && manifest?.hasReached(number) !== true)
+    if (recognized === 0 && !isDamagedSegment(disk, path, bytes, endMarker?.salt))
       throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not a log of Quoin`);
     throw damaged(path, 0, 'the segment header fails its checksum');
   }

@@ -182,7 +182,8 @@ export class Salvage {
     const isOther =
       header !== undefined &&
       (header.segment !== number || (header.owner !== owner && header.owner !== 0 && owner !== 0));
-    const salt = isOther ? undefined : (header?.salt ?? recoverSalt(bytes));
+    const markedSalt = this.#end?.segment === number ? this.#end.salt : undefined;
+    const salt = isOther ? undefined : (header?.salt ?? recoverSalt(bytes, markedSalt));
     if (salt === undefined) {
       this.#lose(path, 0, bytes.length, UNKNOWN_RECORDS, isOther ? 'another log' : 'a whole segment');
       return;
@@ -235,7 +236,9 @@ export class Salvage {
     const later = findLaterBatch(bytes, at + 1, sequence, salt);
     const known = this.#end;
     const mayBeTorn = isLast && known !== undefined && (sequence > known.sequence || sequence === 0);
-    if (mayBeTorn && (later === undefined || known.syncsLater)) return undefined;
+    // A batch that comes before a synced one was synced too.
+    if (mayBeTorn && (later === undefined || (known.syncsLater && later.sequence > known.sequence)))
+      return undefined;
     const end = later?.at ?? bytes.length;
     const isOneBatch =
       later === undefined ? isLast && known?.sequence === sequence : later.sequence === sequence + 1;

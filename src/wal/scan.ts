@@ -54,13 +54,13 @@ export function findLaterBatch(
 }
 
 /**
- * Recovers the salt of a segment whose header is damaged. It is either the stored checksum or the checksum computed over the
- * header, whichever validates a batch.
+ * Recovers the salt of a segment whose header is damaged. It is the stored checksum, the checksum computed over the header, or the
+ * salt that the end marker has for this segment, whichever validates a batch.
  */
-export function recoverSalt(bytes: Buffer): number | undefined {
+export function recoverSalt(bytes: Buffer, markedSalt?: number): number | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined;
-  return [bytes.readUInt32LE(36), checksum(bytes, 0, 36)].find(
-    (salt) => findLaterBatch(bytes, SEGMENT_HEADER_BYTES, -1, salt) !== undefined,
+  return [bytes.readUInt32LE(36), checksum(bytes, 0, 36), markedSalt].find(
+    (salt) => salt !== undefined && findLaterBatch(bytes, SEGMENT_HEADER_BYTES, -1, salt) !== undefined,
   );
 }
 

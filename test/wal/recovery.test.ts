@@ -5,7 +5,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { BatchWriter } from '../../src/wal/batch-writer.js';
 import { checksum, encodeSegmentHeader } from '../../src/wal/format.js';
 import { type LogOptions, openLog } from '../../src/wal/write-ahead-log.js';
-import { contents, DIRECTORY, entry, LogHarness, REACH_PATH, segmentPath } from './log-harness.js';
+import { contents, DIRECTORY, END_PATH, entry, LogHarness, REACH_PATH, segmentPath } from './log-harness.js';
 
 const HEADER_BYTES = 40;
 const ONE = segmentPath(1);
@@ -354,6 +354,22 @@ describe('A directory that holds something else', () => {
     segment[3]! ^= 1;
     harness.disk.load(new Map(files).set(ONE, segment));
     expect(() => harness.restart()).toThrow(expect.objectContaining({ code: 'LOG_DAMAGED' }));
+  });
+
+  it.each([
+    ['its magic before the first batch', [], 8],
+    ['its first sector', Array.from({ length: 20 }, () => 'x'.repeat(100)), 512],
+  ])('is told from a log whose only segment has lost %s', (_, payloads, zeros) => {
+    const { harness } = logOf(payloads, { endPath: END_PATH });
+    const files = harness.disk.snapshot();
+    harness.disk.load(new Map(files).set(ONE, Buffer.from(files.get(ONE)!).fill(0, 0, zeros)));
+    expect(() => harness.restart()).toThrow(expect.objectContaining({ code: 'LOG_DAMAGED' }));
+  });
+
+  it('is refused although the files beside it name its segment', () => {
+    const { harness } = logOf(['a'], { endPath: END_PATH });
+    harness.disk.load(new Map(harness.disk.snapshot()).set(ONE, Buffer.from('another program '.repeat(20))));
+    expect(() => harness.restart()).toThrow(expect.objectContaining({ code: 'FOREIGN_DIRECTORY' }));
   });
 
   it('is taken when it is the root of a fresh file system', () => {
