@@ -28,7 +28,7 @@ import { NodeStorage } from './env/storage.js';
 import { CleanStops } from './faults/clean-stops.js';
 import { MisplacedDisk } from './faults/misplaced-disk.js';
 import { Power } from './faults/power.js';
-import { takesOnlyUnsynced, withLostSegments, withRottenEntries } from './faults/rotten-log.js';
+import { rollsLogBack, takesOnlyUnsynced, withLostSegments, withRottenEntries } from './faults/rotten-log.js';
 import { NEWER_RELEASE, OLDER_RELEASE } from './faults/updates.js';
 import { CLIENT_LATENCY_MS, Gateway } from './gateway.js';
 import { eventualReplicas, startNode } from './node.js';
@@ -306,9 +306,8 @@ export class SimulatedCluster implements ClusterGateway {
     node.undoFlip?.();
     node.undoFlip = undefined;
     this.damage.record(node, 'log');
-    if (cuts) node.misplaced.cutLog();
-    else node.misplaced.copyOrPutBack();
-    if (!cuts && node.misplaced.isPending) this.checkers.logs.rolledBack(node.id);
+    const isRolledBack = cuts ? node.misplaced.cutLog() : node.misplaced.copyOrPutBack();
+    if (isRolledBack) this.checkers.logs.rolledBack(node.id);
     node.awayUntilMs = this.nowMs + MISPLACING_MS;
     this.startLater(node, MISPLACING_MS);
   }
@@ -455,6 +454,7 @@ export class SimulatedCluster implements ClusterGateway {
         ? withRottenEntries(image, node.index, this.nodes.length)
         : withLostSegments(image, this.#earlier.get(node) ?? image, random);
     this.damage.record(node, 'log');
+    if (random !== undefined && rollsLogBack(image, rotten)) this.checkers.logs.rolledBack(node.id);
     this.#earlier.set(node, image);
     disk.putBack(rotten, { copied: false });
     node.undoFlip = () => disk.putBack(image, { copied: false });

@@ -42,7 +42,7 @@ export class LogAgreement {
     }
   }
 
-  /** A node's disk was replaced by an older copy. No other node can notice that it lacks entries which it had committed alone. */
+  /** A node's disk or log looks like an older copy. No other node can notice that it lacks entries which it had committed alone. */
   rolledBack(node: string): void {
     for (const entries of this.#groups.values())
       for (const [position, { by, isReplicated }] of entries)

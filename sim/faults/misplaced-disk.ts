@@ -5,7 +5,7 @@
 import type { DiskImage } from '../env/disk.js';
 import type { SimulatedMachine } from '../env/env.js';
 import type { NodeStorage, StorageImage } from '../env/storage.js';
-import { takesOnlyUnsynced } from './rotten-log.js';
+import { rollsLogBack, takesOnlyUnsynced } from './rotten-log.js';
 
 interface Image {
   readonly disk: DiskImage;
@@ -29,8 +29,8 @@ export class MisplacedDisk {
     return this.#newest !== undefined;
   }
 
-  /** The first call copies the disk, and the next one puts the copy back. */
-  copyOrPutBack(): void {
+  /** The first call copies the disk, and the next one puts the copy back. Returns whether an older copy is in place. */
+  copyOrPutBack(): boolean {
     const copy = this.#copy;
     this.#copy = undefined;
     if (copy === undefined) this.#copy = this.#image();
@@ -38,9 +38,11 @@ export class MisplacedDisk {
       this.#newest ??= this.#image();
       this.#putBack(copy, true);
     }
+    return this.isPending;
   }
 
-  cutLog(): void {
+  /** Returns whether the log now looks like an older copy. */
+  cutLog(): boolean {
     this.#newest ??= this.#image();
     const { disk } = this.#machine;
     const intact = disk.image();
@@ -48,6 +50,7 @@ export class MisplacedDisk {
     const newest = segments.sort().at(-1);
     if (newest !== undefined) disk.halve(newest);
     if (takesOnlyUnsynced(intact, disk.image())) disk.putBack(intact, { copied: false });
+    return rollsLogBack(intact, disk.image());
   }
 
   restoreNewest(): void {

@@ -77,12 +77,20 @@ function findLastBatch({ files }: DiskImage): number {
   return last;
 }
 
-/** Returns whether the damage has shortened the log, but only after its last deferred sync. No node can notice that without a reboot. */
-export function takesOnlyUnsynced(intact: DiskImage, damaged: DiskImage): boolean {
+/**
+ * Returns whether the damage has shortened the log, but only after the batch that the end marker names. After a power failure that
+ * includes synced batches. The node cannot tell such a log from an older copy of its disk.
+ */
+export function rollsLogBack(intact: DiskImage, damaged: DiskImage): boolean {
   const end = readEnd(intact);
-  if (end?.syncsLater !== true) return false;
+  if (end === undefined) return false;
   const last = findLastBatch(damaged);
   return last >= end.sequence && last < findLastBatch(intact);
+}
+
+/** Returns whether the damage has shortened the log, but only after its last deferred sync. No node can notice that without a reboot. */
+export function takesOnlyUnsynced(intact: DiskImage, damaged: DiskImage): boolean {
+  return readEnd(intact)?.syncsLater === true && rollsLogBack(intact, damaged);
 }
 
 /** Damages the entries in all segments that are assigned to this node, one of `nodes`. */

@@ -101,6 +101,12 @@ describe('a short seed keeps every guarantee', () => {
     expect(result.switches).toEqual(expect.arrayContaining(['damaged stores', 'lost slots']));
   });
 
+  it('when the log of a primary is truncated after a power failure, and no replica has its last term', async () => {
+    const result = await runSimulation({ seed: '32000064', ...drawShortRun('shards', '32000064') });
+    expect(result.violation).toBeUndefined();
+    expect(result.switches).toEqual(expect.arrayContaining(['power losses', 'outdated disks']));
+  });
+
   it.each(OTHER_DESIGNS)('of the design %s', async (design) => {
     const result = await runSimulation({ seed: '2', ...drawShortRun(design, '2'), nodes: 3, steps: 3000 });
     expect(result.violation).toBeUndefined();
