@@ -244,14 +244,14 @@ export class Salvage {
       later === undefined ? isLast && known?.sequence === sequence : later.sequence === sequence + 1;
     if (isOneBatch) {
       this.#lose(path, at, BATCH_HEADER_BYTES, 0, 'the header of a batch');
-      this.#records(segment, at + BATCH_HEADER_BYTES, end);
+      this.#records(segment, at + BATCH_HEADER_BYTES, end, later === undefined);
       this.#next = sequence + 1;
     } else this.#lose(path, at, end - at, UNKNOWN_RECORDS, 'several batches');
     return later?.at;
   }
 
-  /** Reads the whole records in [start, end). */
-  #records(segment: ScannedSegment, start: number, end: number): void {
+  /** Reads the whole records in [start, end). With `mayEndEarlier`, `end` is that of the file, and zeros may follow the batch. */
+  #records(segment: ScannedSegment, start: number, end: number, mayEndEarlier = false): void {
     const { path, bytes } = segment;
     this.#savedInBatch.clear();
     for (let at = start; at < end; ) {
@@ -261,8 +261,7 @@ export class Salvage {
         at = next;
         continue;
       }
-      // A batch whose header is lost may be followed by the end of the file.
-      if (firstNonZero(bytes.subarray(0, end), at) === -1) return;
+      if (mayEndEarlier && firstNonZero(bytes, at) === -1) return;
       const changed = identifyCorruptedRecord(bytes, at, end);
       if (changed !== undefined) {
         this.#loseKnown(segment, at, changed);

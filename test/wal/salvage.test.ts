@@ -1,11 +1,20 @@
-/** What a salvage finds in a segment whose header is gone. `test/recovery` has the repairs that follow a salvage. */
+/** What a salvage finds in a segment with zeroed sectors. `test/recovery` has the repairs that follow a salvage. */
 
 import { expect, it } from 'vitest';
+import { BATCH_HEADER_BYTES, BATCH_MARKER, SEGMENT_HEADER_BYTES } from '../../src/wal/format.js';
 import { Salvage } from '../../src/wal/salvage.js';
 import { DIRECTORY, END_PATH, entry, LogHarness, segmentPath } from './log-harness.js';
 
 const ENTRIES = 100;
 const SECTOR_BYTES = 512;
+
+function salvageAfter({ disk }: LogHarness, damage: (segment: Buffer) => void): Salvage {
+  const files = disk.snapshot();
+  const segment = Buffer.from(files.get(segmentPath(1))!);
+  damage(segment);
+  disk.load(new Map(files).set(segmentPath(1), segment));
+  return new Salvage({ disk, directory: DIRECTORY, owner: 0, endPath: END_PATH });
+}
 
 it.each(['always', 'interval'] as const)(
   'finds the entries behind a zeroed first sector when syncs are %s',
@@ -16,11 +25,7 @@ it.each(['always', 'interval'] as const)(
       harness.log.demandSync();
       harness.commit();
     }
-    const { disk } = harness;
-    const files = disk.snapshot();
-    const path = segmentPath(1);
-    disk.load(new Map(files).set(path, Buffer.from(files.get(path)!).fill(0, 0, SECTOR_BYTES)));
-    const salvage = new Salvage({ disk, directory: DIRECTORY, owner: 0, endPath: END_PATH });
+    const salvage = salvageAfter(harness, (segment) => segment.fill(0, 0, SECTOR_BYTES));
     // The sector has a part of the first four batches.
     expect(
       salvage.groups
@@ -30,3 +35,25 @@ it.each(['always', 'interval'] as const)(
     ).toEqual(Array.from({ length: ENTRIES - 4 }, (_, position) => position + 5));
   },
 );
+
+it.each([
+  ['with its header', 0],
+  ['behind its header', BATCH_HEADER_BYTES],
+])('does not trust the records before a batch that is zeroed %s', (_, intactBytes) => {
+  const harness = new LogHarness({ endPath: END_PATH });
+  harness.log.saveHardState(1, { term: 1, votedFor: 'a' });
+  harness.log.append(1, [entry(1, 1), entry(2, 1)]);
+  harness.commit();
+  harness.log.saveHardState(1, { term: 2, votedFor: 'b' });
+  harness.log.append(1, [entry(2, 2)]);
+  harness.commit();
+  harness.log.append(1, [entry(3, 2)]);
+  harness.commit();
+  const salvage = salvageAfter(harness, (segment) => {
+    const second = segment.indexOf(BATCH_MARKER, SEGMENT_HEADER_BYTES + 1);
+    segment.fill(0, second + intactBytes, segment.indexOf(BATCH_MARKER, second + 1));
+  });
+  const group = salvage.groups.get(1)!;
+  expect(group.isHardStateKnown).toBe(false);
+  expect(group.summarize(0).spans).toEqual([{ first: 3, last: 3, term: 2 }]);
+});
