@@ -85,7 +85,6 @@ export class CleanStops {
     if (wasServing) node.misplaced.accepted();
     node.state = 'stopping';
     cluster.faults.record('crash', node.id);
-    this.#checkProgress(node, cluster.nowMs, () => process.alive);
     const period = { node: node.id, fromMs: cluster.nowMs, untilMs: cluster.nowMs };
     const stopped = (error?: unknown): void => {
       if (!process.alive) return;
@@ -111,6 +110,8 @@ export class CleanStops {
     cluster.within(node.id, () =>
       closeSentinelClients(server, later, (isAnswered) => {
         if (isAnswered) this.#orderly.push(period);
+        // The grace of the clients counts iterations of the event loop, so it lasts longer on a busy node.
+        this.#checkProgress(node, cluster.nowMs, () => process.alive);
         void server.stop().then(stopped, stopped);
       }),
     );

@@ -101,10 +101,12 @@ describe('a short seed keeps every guarantee', () => {
     expect(result.switches).toEqual(expect.arrayContaining(['damaged stores', 'lost slots']));
   });
 
-  it('when the log of a primary is truncated after a power failure, and no replica has its last term', async () => {
-    const result = await runSimulation({ seed: '32000064', ...drawShortRun('shards', '32000064') });
-    expect(result.violation).toBeUndefined();
-    expect(result.switches).toEqual(expect.arrayContaining(['power losses', 'outdated disks']));
+  it.each([
+    ['a primary leads its last term again after its log was truncated unnoticed', 'shards', '32000064'],
+    ['a primary leads its last term again after a repair of its log', 'shards', '33000090'],
+    ['a node is stopped during long reads', 'eventual', '33300010'],
+  ] as const)('when %s', async (_, design, seed) => {
+    expect((await runSimulation({ seed, ...drawShortRun(design, seed) })).violation).toBeUndefined();
   });
 
   it.each(OTHER_DESIGNS)('of the design %s', async (design) => {

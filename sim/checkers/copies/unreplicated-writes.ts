@@ -25,6 +25,13 @@ interface AppliedWrite {
   readonly index: number;
   readonly term: number;
   readonly atMs: number;
+  /** The last entry of this term that each node has applied. */
+  readonly applied: ReadonlyMap<string, number>;
+}
+
+interface TermProgress {
+  readonly primary: DataReplica;
+  readonly applied: Map<string, number>;
 }
 
 interface WritingCluster {
@@ -37,8 +44,8 @@ export class UnreplicatedWrites {
   readonly #cluster: WritingCluster;
   /** The entries that have answered a write of each key. A retry can make several, of which some are rejections. */
   readonly #writes = new Map<string, AppliedWrite[]>();
-  /** The last entry of each log and term that each node has applied. */
-  readonly #applied = new Map<string, Map<string, number>>();
+  /** The terms that have had a primary, by log and number. */
+  readonly #terms = new Map<string, TermProgress>();
 
   constructor(cluster: WritingCluster) {
     this.#cluster = cluster;
@@ -54,11 +61,19 @@ export class UnreplicatedWrites {
       }),
       patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {
         applying = [replica as DataReplica, args[0] as LogEntry];
+        this.#notePrimary(...applying);
         next(args);
         this.#noteApplied(...applying);
         applying = undefined;
       }),
     ]);
+  }
+
+  /** A primary that has lost the end of its log leads a term again if no replica has heard of it. Its entries are then other ones. */
+  #notePrimary(replica: DataReplica, { term }: LogEntry): void {
+    const name = `${replica.logNumber}/${term}`;
+    if (replica.accepts && replica.term === term && this.#terms.get(name)?.primary !== replica)
+      this.#terms.set(name, { primary: replica, applied: new Map() });
   }
 
   #noteAnswer(
@@ -69,15 +84,15 @@ export class UnreplicatedWrites {
     const bucket = machine.buckets.get(bucketId);
     if (bucket === undefined || replicasAwaited(bucket) > 0 || !definition.isWrite) return;
     const key = String(findFirstKey(definition, args));
-    const write = { primary: host.self, logNumber, index, term, atMs: this.#cluster.nowMs };
+    const applied = this.#terms.get(`${logNumber}/${term}`)?.applied ?? new Map<string, number>();
+    const write = { primary: host.self, logNumber, index, term, atMs: this.#cluster.nowMs, applied };
     if (this.#writes.get(key)?.push(write) === undefined) this.#writes.set(key, [write]);
   }
 
   #noteApplied({ host, logNumber, policy }: DataReplica, { index, term }: LogEntry): void {
     if (!policy.mayDiverge) return;
-    const name = `${logNumber}/${term}`;
-    const indexes = this.#applied.get(name) ?? new Map<string, number>();
-    this.#applied.set(name, indexes.set(host.self, Math.max(index, indexes.get(host.self) ?? 0)));
+    const applied = this.#terms.get(`${logNumber}/${term}`)?.applied;
+    applied?.set(host.self, Math.max(index, applied.get(host.self) ?? 0));
   }
 
   /** Returns whether the only write of this key may be lost. */
@@ -88,9 +103,8 @@ export class UnreplicatedWrites {
     );
   }
 
-  #isReplicated({ primary, logNumber, index, term }: AppliedWrite): boolean {
-    const indexes = this.#applied.get(`${logNumber}/${term}`) ?? [];
-    return [...indexes].some(([node, appliedIndex]) => node !== primary && appliedIndex >= index);
+  #isReplicated({ primary, index, applied }: AppliedWrite): boolean {
+    return [...applied].some(([node, appliedIndex]) => node !== primary && appliedIndex >= index);
   }
 
   #hasLostPrimary({ primary, logNumber, term, atMs }: AppliedWrite): boolean {
