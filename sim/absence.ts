@@ -48,6 +48,19 @@ export function mayDamageLog(
 }
 
 /**
+ * Returns whether this node's log may lose its end. If no member of a `primary` group has an intact log, it goes on with the longest
+ * one before the simulator can undo the damage.
+ */
+export function mayCutLog(
+  { nodes }: SimulatedCluster,
+  { replication, secondReplication }: Swarm,
+  victim: ClusterNode,
+): boolean {
+  if (replication !== 'primary' && secondReplication !== 'primary') return true;
+  return nodes.every((node) => node === victim || node.undoFlip === undefined);
+}
+
+/**
  * Returns whether Mencius logs survive any loss in this node's log, or that of its disk. Random damage can take a member's last hard
  * state, or an entry whose other copy was on the lost disk. A Raft node then waits before its start, where the simulator undoes the
  * damage. A Mencius member has rewritten its log by then (`docs/internals/checkers.md`).

@@ -3,7 +3,7 @@
  * of fault has its own timer and its own generator, so that one does not affect another.
  */
 import { getVoters } from '../../src/cluster/map.js';
-import { mayDamageLog, mayForgetPromises } from '../absence.js';
+import { mayCutLog, mayDamageLog, mayForgetPromises } from '../absence.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
@@ -12,6 +12,7 @@ import type { Swarm } from '../swarm.js';
 import { mayLoseLogEnd } from './failovers.js';
 import { fillDisks } from './full-disks.js';
 import { maySpareNode } from './last-copies.js';
+import { isSettled } from './power.js';
 
 /** In a mass crash each node dies with this probability. */
 const MASS_CRASH_SHARE = 0.75;
@@ -243,8 +244,10 @@ export class Nemesis {
     if (nodes.length === 1 || nodes.some(({ misplaced }) => misplaced.isPending)) return;
     const node = random.pick(nodes);
     if (node.state === 'down' || !this.#mayLose(node, 'log')) return;
+    const cuts = random.chance(0.25);
+    if (cuts && !mayCutLog(this.#cluster, this.#swarm, node)) return;
     this.counters.misplacedDisks++;
-    this.#cluster.misplace(node, random.chance(0.25));
+    this.#cluster.misplace(node, cuts);
   }
 
   /** Damages logs, but never while something is still missing after earlier damage or a lost disk, so that nothing is lost on all nodes. */
@@ -276,11 +279,13 @@ export class Nemesis {
     const random = this.#random.fork('wipe');
     const wipe = (node: ClusterNode): void => {
       if (this.#stopped) return;
+      const others = nodes.filter((other) => other !== node && !other.retired);
       // This disk may have the only copy of entries that another node's damaged log lacks, or of a lost slot.
       const isAnotherEmpty = nodes.some((other) => other !== node && this.#cluster.damage.has(other, 'disk'));
       if (
         (this.counters.rottenLogs > 0 && !nodes.every(isRepaired)) ||
         isAnotherEmpty ||
+        (this.#swarm.sync !== 'always' && !others.every(isSettled)) ||
         (this.#swarm.topology === 'chord' && node.isLeaving) ||
         !this.#mayLose(node, 'disk')
       ) {

@@ -15,6 +15,7 @@ import type { DamageLedger } from '../checkers/copies/damage-ledger.js';
 import { type FaultKind, type FaultLog, HALTS } from '../checkers/fault-log.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
+import { DATA_DIRECTORY } from '../node.js';
 import type { Swarm } from '../swarm.js';
 
 /** No sync takes longer than this multiple of the mean, unless the fault log shows it. */
@@ -140,6 +141,16 @@ export class Power {
 
 function isInShardOfTwo({ index }: ClusterNode, shards: readonly ShardDescription[]): boolean {
   return shards[listShardNodes(shards)[index]!.shard]!.replicas.length === 1;
+}
+
+/**
+ * Returns whether the node can form a majority with one other node when syncs are deferred. One that needs a snapshot may not
+ * (`docs/reference/replication.md`). One that has not recorded its recovery waits for all nodes again after a restart.
+ */
+export function isSettled({ server, machine }: ClusterNode): boolean {
+  const starts = machine.disk.lookup(`${DATA_DIRECTORY}/starts.json`);
+  const isInDoubt = starts?.read(0, starts.sizeBytes).includes('"isInDoubt":true') === true;
+  return server?.status.ready() === true && !isInDoubt;
 }
 
 function hasCaughtUp({ server }: ClusterNode): boolean {
