@@ -9,6 +9,7 @@ import { runSimulation } from '../../sim/run.js';
 import { buildFromValue } from '../../src/config/parse.js';
 import { defaultConfiguration } from '../../src/config/types.js';
 import { NodeLifecycle } from '../../src/node/lifecycle.js';
+import { campaignTest } from '../support/campaign-test.js';
 import { variants } from '../support/effort.js';
 
 const OTHER_DESIGNS = (Object.keys(DESIGNS) as DesignName[]).filter((name) => name !== 'product');
@@ -101,7 +102,7 @@ describe('a short seed keeps every guarantee', () => {
     expect(result.switches).toEqual(expect.arrayContaining(['damaged stores', 'lost slots']));
   });
 
-  it.each([
+  campaignTest.each([
     ['a primary leads its last term again after its log was truncated unnoticed', 'shards', '32000064'],
     ['a primary leads its last term again after a repair of its log', 'shards', '33000090'],
     ['a node is stopped during long reads', 'eventual', '33300010'],
