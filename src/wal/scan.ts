@@ -16,6 +16,8 @@ import {
 import { formatLogName } from './log-name.js';
 
 const ZEROS = Buffer.alloc(64 * 1024);
+/** A hard state can be shorter than an empty entry. Counting in this unit keeps one from hiding among lost entries. */
+const MIN_HARD_STATE_BYTES = RECORD_HEADER_BYTES + 8;
 
 /** Position of the first byte from `start` on that is not zero, or -1. */
 export function firstNonZero(bytes: Buffer, start: number): number {
@@ -82,7 +84,7 @@ export function skipDamage(
     records++;
     if (at === end || recordEnd(bytes, at, end) !== -1) return { resumesAt: at, records };
   }
-  return { resumesAt: end, records: Math.max(1, Math.floor((end - start) / ENTRY_OVERHEAD_BYTES)) };
+  return { resumesAt: end, records: Math.max(1, Math.floor((end - start) / MIN_HARD_STATE_BYTES)) };
 }
 
 /** The entry that a damaged record probably was. */

@@ -16,6 +16,11 @@ function salvageAfter({ disk }: LogHarness, damage: (segment: Buffer) => void): 
   return new Salvage({ disk, directory: DIRECTORY, owner: 0, endPath: END_PATH });
 }
 
+function zeroSecondBatch(segment: Buffer, intactBytes: number): void {
+  const start = segment.indexOf(BATCH_MARKER, SEGMENT_HEADER_BYTES + 1);
+  segment.fill(0, start + intactBytes, segment.indexOf(BATCH_MARKER, start + 1));
+}
+
 it.each(['always', 'interval'] as const)(
   'finds the entries behind a zeroed first sector when syncs are %s',
   (sync) => {
@@ -49,11 +54,23 @@ it.each([
   harness.commit();
   harness.log.append(1, [entry(3, 2)]);
   harness.commit();
-  const salvage = salvageAfter(harness, (segment) => {
-    const second = segment.indexOf(BATCH_MARKER, SEGMENT_HEADER_BYTES + 1);
-    segment.fill(0, second + intactBytes, segment.indexOf(BATCH_MARKER, second + 1));
-  });
+  const salvage = salvageAfter(harness, (segment) => zeroSecondBatch(segment, intactBytes));
   const group = salvage.groups.get(1)!;
   expect(group.isHardStateKnown).toBe(false);
   expect(group.summarize(0).spans).toEqual([{ first: 3, last: 3, term: 2 }]);
+});
+
+it('does not take a zeroed vote and an empty entry for one entry', () => {
+  const harness = new LogHarness({ endPath: END_PATH });
+  harness.log.saveHardState(1, { term: 1, votedFor: 'n1' });
+  harness.log.append(1, [entry(1, 1)]);
+  harness.commit();
+  harness.log.saveHardState(1, { term: 2, votedFor: 'n2' });
+  harness.log.append(1, [entry(2, 2, '')]);
+  harness.commit();
+  harness.log.append(1, [entry(3, 2)]);
+  harness.commit();
+  expect(
+    salvageAfter(harness, (segment) => zeroSecondBatch(segment, 0)).groups.get(1)!.isHardStateKnown,
+  ).toBe(false);
 });
