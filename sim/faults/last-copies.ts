@@ -37,9 +37,11 @@ function isIntact({ damage }: Cluster, { node, replica }: Copy, slot: number | u
 function listCurrent(copies: readonly Copy[], logNumber: number): Copy[] {
   const members = copies.filter(({ replica }) => replica.logNumber === logNumber);
   const baseIndex = Math.max(...members.map(({ replica }) => replica.groupLog.firstIndex() - 1));
-  return members.filter(
-    ({ replica }) => replica.groupLog.lastIndex() >= baseIndex && !replica.state.hasDiverged,
-  );
+  return members.filter(({ replica }) => {
+    // A crash takes the entries that a member has received but not written.
+    const lastingIndex = replica.isSynced ? replica.groupLog.lastIndex() : replica.appliedIndex;
+    return lastingIndex >= baseIndex && !replica.state.hasDiverged;
+  });
 }
 
 /** Returns whether damage has taken a slot from this node, and no other running node has a current copy of it. */
