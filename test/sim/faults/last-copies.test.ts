@@ -4,14 +4,17 @@ import { mayLoseLogEnd } from '../../../sim/faults/failovers.js';
 import { mayLoseStore } from '../../../sim/faults/last-copies.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 
-function describeCopy(hasDiverged: boolean) {
+function describeCopy(changes: object = {}) {
   const fields = {
     logNumber: 1,
     isMember: true,
     failed: false,
-    state: { hasDiverged, rules: { hasCopy: true } },
-    groupLog: { firstIndex: () => 1, lastIndex: () => 9 },
+    isSynced: true,
+    appliedIndex: 3,
+    state: { hasDiverged: false, rules: { hasCopy: true } },
+    groupLog: { firstIndex: () => 8, lastIndex: () => 9 },
     machine: { missingSlots: new Set(), slotTable: { heldSlots: () => [0] } },
+    ...changes,
   };
   const properties = Object.entries(fields).map(([name, value]) => [name, { value }] as const);
   return {
@@ -20,14 +23,18 @@ function describeCopy(hasDiverged: boolean) {
   };
 }
 
-test.each([false, true])('a store may be lost unless the only other copy has diverged: %s', (hasDiverged) => {
-  const replicas = [describeCopy(false), describeCopy(hasDiverged)];
+test.each([
+  ['is current', {}, true],
+  ['has diverged', { state: { hasDiverged: true, rules: { hasCopy: true } } }, false],
+  ['has not written the entries that the logs have dropped', { isSynced: false }, false],
+])('whether a store may be lost if the only other copy %s', (_, changes, mayLose) => {
+  const replicas = [describeCopy(), describeCopy(changes)];
   const cluster = {
     monitor: { replicas },
     damage: { isSound: () => true },
     power: { isOtherWeak: () => false },
   };
-  expect(mayLoseStore(cluster as never, replicas[0]!.node as never)).toBe(!hasDiverged);
+  expect(mayLoseStore(cluster as never, replicas[0]!.node as never)).toBe(mayLose);
 });
 
 test.each([
