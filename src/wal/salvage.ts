@@ -245,7 +245,8 @@ export class Salvage {
     if (isOneBatch) {
       this.#lose(path, at, BATCH_HEADER_BYTES, 0, 'the header of a batch');
       this.#records(segment, at + BATCH_HEADER_BYTES, end, later === undefined);
-      this.#next = sequence + 1;
+      // A last batch without its end is not counted, so that the end marker reveals the loss.
+      if (later !== undefined || !lacksEnd(segment, at)) this.#next = sequence + 1;
     } else this.#lose(path, at, end - at, UNKNOWN_RECORDS, 'several batches');
     return later?.at;
   }
@@ -350,6 +351,16 @@ export class Salvage {
     }
     return group;
   }
+}
+
+/**
+ * Returns whether the unreadable last batch at `at` has lost its end. Every batch has a record, and a header that is valid
+ * nevertheless claims more bytes than the file has.
+ */
+function lacksEnd({ bytes, salt }: ScannedSegment, at: number): boolean {
+  return (
+    firstNonZero(bytes, at + BATCH_HEADER_BYTES) === -1 || readBatchHeader(bytes, at, salt) !== undefined
+  );
 }
 
 interface ScannedSegment {
