@@ -143,7 +143,8 @@ export class SalvagedGroup {
       const alike = open.filter(
         ({ entry }) => entry?.group === this.number && entry.index < first && entry.index >= first - missing,
       );
-      const found = countRecords(open) === wanted ? open : alike;
+      // A count of several proves nothing: one record may be a reset that skips as many entries, and another the vote of another group.
+      const found = wanted === 1 && countRecords(open) === 1 ? open : alike;
       for (const loss of found) loss.explainedBy = this.number;
       isNew ||= found.length > 0;
     }

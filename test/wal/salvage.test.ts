@@ -1,24 +1,30 @@
 /** What a salvage finds in a segment with zeroed sectors. `test/recovery` has the repairs that follow a salvage. */
 
 import { expect, it } from 'vitest';
-import { BATCH_HEADER_BYTES, BATCH_MARKER, SEGMENT_HEADER_BYTES } from '../../src/wal/format.js';
+import { type NodeDescription, toNodeId } from '../../src/cluster/map.js';
+import { describeLostEnd } from '../../src/recovery/log-repair/salvaged-log.js';
+import {
+  BATCH_HEADER_BYTES,
+  BATCH_MARKER,
+  ENTRY_OVERHEAD_BYTES,
+  SEGMENT_HEADER_BYTES,
+} from '../../src/wal/format.js';
 import { Salvage } from '../../src/wal/salvage.js';
 import { DIRECTORY, END_PATH, entry, LogHarness, segmentPath } from './log-harness.js';
 
 const ENTRIES = 100;
 const SECTOR_BYTES = 512;
 
-function salvageAfter({ disk }: LogHarness, damage: (segment: Buffer) => void): Salvage {
+function salvageAfter({ disk }: LogHarness, damage: (segment: Buffer) => Buffer): Salvage {
   const files = disk.snapshot();
-  const segment = Buffer.from(files.get(segmentPath(1))!);
-  damage(segment);
+  const segment = damage(Buffer.from(files.get(segmentPath(1))!));
   disk.load(new Map(files).set(segmentPath(1), segment));
   return new Salvage({ disk, directory: DIRECTORY, owner: 0, endPath: END_PATH });
 }
 
-function zeroSecondBatch(segment: Buffer, intactBytes: number): void {
+function zeroSecondBatch(segment: Buffer, intactBytes: number): Buffer {
   const start = segment.indexOf(BATCH_MARKER, SEGMENT_HEADER_BYTES + 1);
-  segment.fill(0, start + intactBytes, segment.indexOf(BATCH_MARKER, start + 1));
+  return segment.fill(0, start + intactBytes, segment.indexOf(BATCH_MARKER, start + 1));
 }
 
 it.each(['always', 'interval'] as const)(
@@ -73,4 +79,42 @@ it('does not take a zeroed vote and an empty entry for one entry', () => {
   expect(
     salvageAfter(harness, (segment) => zeroSecondBatch(segment, 0)).groups.get(1)!.isHardStateKnown,
   ).toBe(false);
+});
+
+it("does not take a zeroed vote and another group's reset for the entries that the reset skips", () => {
+  for (let skipped = 2; skipped <= 6; skipped++) {
+    const harness = new LogHarness({ endPath: END_PATH });
+    harness.log.saveHardState(1, { term: 1, votedFor: 'n1' });
+    harness.log.append(2, [entry(1, 1)]);
+    harness.commit();
+    harness.log.saveHardState(1, { term: 2, votedFor: 'n2' });
+    harness.log.resetTo(2, 1 + skipped, 1);
+    harness.commit();
+    harness.log.append(2, [entry(2 + skipped, 1)]);
+    harness.commit();
+    const salvage = salvageAfter(harness, (segment) => zeroSecondBatch(segment, 0));
+    expect(salvage.groups.get(1)!.isHardStateKnown, `${skipped} entries`).toBe(false);
+  }
+});
+
+it.each([
+  ['zeroed', (segment: Buffer, at: number) => segment.fill(0, at)],
+  ['truncated', (segment: Buffer, at: number) => segment.subarray(0, at)],
+])('reports a lost write at whichever byte the last batch is %s', (_, cut) => {
+  const payload = 'x'.repeat(20);
+  const batchBytes = BATCH_HEADER_BYTES + 2 * (ENTRY_OVERHEAD_BYTES + payload.length);
+  const self = { id: toNodeId('n1') } as NodeDescription;
+  const unreported = Array.from({ length: batchBytes }, (_, position) => position).filter((intactBytes) => {
+    const harness = new LogHarness({ endPath: END_PATH });
+    harness.log.append(1, [entry(1, 1)]);
+    harness.commit();
+    harness.log.append(1, [entry(2, 1, payload), entry(3, 1, payload)]);
+    harness.commit();
+    const salvage = salvageAfter(harness, (segment) =>
+      cut(segment, segment.lastIndexOf(BATCH_MARKER) + intactBytes),
+    );
+    const group = salvage.groups.get(1)!;
+    return group.isReadable && !describeLostEnd(group, self, true).mayLackOwnWrites;
+  });
+  expect(unreported).toEqual([]);
 });
