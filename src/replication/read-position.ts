@@ -10,9 +10,13 @@ export interface ReadPosition {
   readonly offset: number;
 }
 
+/** A reply with this position shows some state, which compares with no other. No log has its number. */
+export const INCOMPARABLE: ReadPosition = { logNumber: 2 ** 32, term: 0, index: 0, offset: 0 };
+
 /** Returns whether `position` is certain to show all that `other` shows. An undefined position is unknown. */
 export function isAtOrAfter(position: ReadPosition | undefined, other: ReadPosition | undefined): boolean {
   if (position === undefined || other === undefined) return false;
+  if (position.logNumber === INCOMPARABLE.logNumber) return false;
   if (position.logNumber !== other.logNumber || position.term !== other.term) return false;
   return position.index === other.index ? position.offset >= other.offset : position.index > other.index;
 }

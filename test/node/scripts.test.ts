@@ -129,6 +129,32 @@ test('a slow read-only script is answered by the leader, also when a replica was
   expect(listTerms()).toBe(terms);
 });
 
+test.each([
+  ['a value', 'return state', /^count 2$/],
+  ['an error', "return redis.error_reply('ERR ' .. state)", /ERR count 2$/],
+])(
+  'a read-only script that returns %s is not older than the read before it after a failover',
+  async (_, ending, reply) => {
+    const { world, nodes, leader, follower } = await startCluster();
+    await world.run(follower, ['SET', 'count', 1]);
+    const [, ...args] = evalWords(`local state = 'count ' .. redis.call('get', KEYS[1]) ${ending}`, 'count');
+    // The commands run, but their replies are lost, so the follower sends them again to the next leader.
+    world.fabric.block(leader, nodes.indexOf(follower));
+    const client = {};
+    const pipeline = [
+      ['SET', 'other', 1],
+      ['GET', 'count'],
+      ['quoin.eval-ro', ...args],
+    ];
+    const replies = pipeline.map((words) => world.submit(follower, words, { client }));
+    await world.pass(30);
+    await world.run(nodes[leader]!, ['INCR', 'count']);
+    world.crash(leader);
+    await world.until('the pipeline is answered', () => replies.every(({ length }) => length > 0));
+    expect(replies.flat().map(plain)).toEqual(['+OK', '2', expect.stringMatching(reply)]);
+  },
+);
+
 test('a leader that dies during a slow script is replaced at once, and the script runs once', async () => {
   const { world, leader, follower } = await startCluster();
   const replies = world.submit(follower, evalWords(`${SLOW} ${PUSH}`, 'list', 'a'));

@@ -102,12 +102,6 @@ describe('a short seed keeps every guarantee', () => {
     expect(result.switches).toEqual(expect.arrayContaining(['damaged stores', 'lost slots']));
   });
 
-  it('when a read-only script in a pipeline is sent again after it has run', async () => {
-    const result = await runSimulation({ seed: '35010273', ...drawShortRun('shards', '35010273') });
-    expect(result.violation).toBeUndefined();
-    expect(result.switches).toEqual(expect.arrayContaining(['pipelines', 'crashes']));
-  });
-
   campaignTest.each([
     ['a primary leads its last term again after its log was truncated unnoticed', 'shards', '32000064'],
     ['a primary leads its last term again after a repair of its log', 'shards', '33000090'],

@@ -21,15 +21,13 @@ import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import { estimateReplyBytes } from '../../keyspace/reply-size.js';
 import type { BucketDescription, RequestId } from '../../keyspace/types.js';
-import { isAtOrAfter, type ReadPosition } from '../../replication/read-position.js';
+import { INCOMPARABLE, isAtOrAfter, type ReadPosition } from '../../replication/read-position.js';
 import type { Completion, ReadConsistency, Request, RequestClient } from '../../replication/request.js';
 import { STOPPING } from './chunked-write.js';
 import { ANY_KEY_HASH, hashKeys } from './key-hashes.js';
 
 /** This repeat takes the log, where reads keep their order. Otherwise each read that always needs the log would cost a round. */
 const LOGGED_REPEAT = 2;
-/** No reply reaches this position. */
-const UNREACHABLE: ReadPosition = { logNumber: -1, term: 0, index: 0, offset: 0 };
 
 const NO_KEYS: readonly number[] = [];
 
@@ -173,7 +171,7 @@ class TrackedRead implements Request, Completion {
 
   /** The position that later reads must reach. A failed read passes on its own floor, unless a repeat has reset that. */
   get nextFloor(): ReadPosition | undefined {
-    return this.hasFailed && this.repeats === 0 ? this.floor : (this.position ?? UNREACHABLE);
+    return this.hasFailed && this.repeats === 0 ? this.floor : (this.position ?? INCOMPARABLE);
   }
 
   follow(earlier: TrackedRead | undefined): void {
@@ -185,7 +183,7 @@ class TrackedRead implements Request, Completion {
 
   raiseFloor(floor: ReadPosition | undefined): void {
     if (floor === undefined || isAtOrAfter(this.floor, floor)) return;
-    this.floor = this.floor === undefined || isAtOrAfter(floor, this.floor) ? floor : UNREACHABLE;
+    this.floor = this.floor === undefined || isAtOrAfter(floor, this.floor) ? floor : INCOMPARABLE;
   }
 
   /** Returns the request for another attempt. Replies to earlier attempts are ignored from now on. */
@@ -222,7 +220,7 @@ class TrackedRead implements Request, Completion {
     } else {
       // The reply is dropped, and read again after the earlier ones.
       this.reply = null;
-      this.floor = UNREACHABLE;
+      this.floor = INCOMPARABLE;
     }
   }
 
