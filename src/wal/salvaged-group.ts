@@ -143,8 +143,9 @@ export class SalvagedGroup {
       const alike = open.filter(
         ({ entry }) => entry?.group === this.number && entry.index < first && entry.index >= first - missing,
       );
-      // A count of several proves nothing: one record may be a reset that skips as many entries, and another the vote of another group.
-      const found = wanted === 1 && countRecords(open) === 1 ? open : alike;
+      // A count of several is not enough: one record may be a reset that skips as many entries, and another the vote of another group.
+      const isWhole = countRecords(open) === wanted && (wanted === 1 || countRecords(alike) === wanted);
+      const found = isWhole ? open : alike;
       for (const loss of found) loss.explainedBy = this.number;
       isNew ||= found.length > 0;
     }

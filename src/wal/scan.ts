@@ -76,13 +76,13 @@ export function skipDamage(
   start: number,
   end: number,
 ): { readonly resumesAt: number; readonly records: number } {
-  let records = 0;
   for (let at = start; at + RECORD_HEADER_BYTES <= end; ) {
     const length = bytes.readUInt32LE(at);
     if (length < RECORD_HEADER_BYTES - RECORD_PREFIX_BYTES || length > end - at - RECORD_PREFIX_BYTES) break;
     at += RECORD_PREFIX_BYTES + length;
-    records++;
-    if (at === end || recordEnd(bytes, at, end) !== -1) return { resumesAt: at, records };
+    // Each damaged record is skipped by itself, because its header may still tell which entry it was.
+    if (at === end || recordEnd(bytes, at, end) !== -1)
+      return { resumesAt: start + RECORD_PREFIX_BYTES + bytes.readUInt32LE(start), records: 1 };
   }
   return { resumesAt: end, records: Math.max(1, Math.floor((end - start) / MIN_HARD_STATE_BYTES)) };
 }

@@ -118,3 +118,21 @@ it.each([
   });
   expect(unreported).toEqual([]);
 });
+
+it.each([
+  ['in one batch', false],
+  ['around a batch header', true],
+])('trusts the vote of another group when two entries %s are damaged', (_, isSplit) => {
+  const harness = new LogHarness({ endPath: END_PATH });
+  harness.log.saveHardState(2, { term: 1, votedFor: 'n1' });
+  harness.log.append(1, [entry(1, 1), entry(2, 1, 'second')]);
+  if (isSplit) harness.commit();
+  harness.log.append(1, [entry(3, 1, 'third'), entry(4, 1)]);
+  harness.commit();
+  const salvage = salvageAfter(harness, (segment) => {
+    for (const payload of ['second', 'third']) segment.write('????', segment.indexOf(payload));
+    if (isSplit) segment.write('????', segment.lastIndexOf(BATCH_MARKER));
+    return segment;
+  });
+  expect(salvage.groups.get(2)!.isHardStateKnown).toBe(true);
+});
