@@ -15,7 +15,8 @@ const MIB = 2 ** 20;
 const LIMIT_MIB = 1024;
 const LISTS = 700;
 const ELEMENTS = Array.from({ length: 100 }, (_, n) => String(n).padEnd(1500));
-const BUCKET_MIB = 640;
+/** The rest of the process takes about 270 MiB, and the large value needs 128 MiB to be free, which leaves less than the cache had. */
+const BUCKET_MIB = 576;
 const VALUE = Buffer.alloc(MIB / 8);
 
 /** The manual asks for this flag. Node.js 24 would size its young generation by the machine's memory, because it does not read the replaced file. */
