@@ -4,7 +4,7 @@
  *
  * Invariant: none of this code runs, and no bundler reaches the list, because it would fail on the binaries. Turbopack follows the
  * same references when it bundles as when it traces. Only bundlers set the condition `module`, for which `imports` in `package.json`
- * leads back to the file that asks for the list.
+ * leads to an empty module instead of the list.
  */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -14,6 +14,8 @@ const FOLDER = 'dist/src';
 const NAME = 'traced-files.cjs';
 /** The list is CommonJS, so that tracers resolve its packages as the node's thread does. */
 const LIST_NAME = 'traced-list.cjs';
+/** The condition `module` must lead to an ES module. */
+const EMPTY_LIST_NAME = 'traced-list-empty.mjs';
 
 /** The package of each platform has some of these. They serve every version of Node.js. */
 const BINARIES = ['node.napi.glibc.node', 'node.napi.musl.node', 'node.napi.node'];
@@ -43,6 +45,7 @@ export function writeTracedFiles(root, { scripts, assets }) {
     ...listLmdbFiles().map((name) => `try { require('${name}'); } catch {}`),
   ];
   writeFileSync(join(root, FOLDER, LIST_NAME), `${lines.join('\n')}\n`);
+  writeFileSync(join(root, FOLDER, EMPTY_LIST_NAME), 'export {};\n');
   writeFileSync(join(root, FOLDER, NAME), "require('#traced-list');\n");
   // `@vercel/nft` follows the path, and Turbopack the argument of `fork`.
   const references = {

@@ -120,5 +120,5 @@ test('a bundler that follows the reference for tracers, as Turbopack does, takes
     metafile: true,
     logLevel: 'silent',
   });
-  expect(Object.keys(metafile.inputs)).toEqual([entry]);
+  expect(Object.keys(metafile.inputs).sort()).toEqual([entry, 'dist/src/traced-list-empty.mjs']);
 });
