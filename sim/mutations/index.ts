@@ -72,6 +72,7 @@ import {
   campaignBehind,
   interruptCheckpoint,
   isolateEach,
+  partitionWithLearners,
   restartAll,
   restartEach,
   runFor,
@@ -181,22 +182,6 @@ const SNAPSHOTS: Focus = {
   writeOnceClients: 3,
   counterClients: 3,
   thinkMeanMs: 1,
-};
-
-/** Members are added and removed while leaders are partitioned and replaced. */
-const EXCHANGES: Focus = {
-  ...BUSY_GROUPS,
-  exchangeEveryMs: 100,
-  electionTimeoutMs: 600,
-  heartbeatIntervalMs: 60,
-  partitionEveryMs: 600,
-  partitionMeanMs: 1500,
-  oneWayRate: 0,
-  crashEveryMs: 3000,
-  massCrashRate: 0,
-  downMeanMs: 50,
-  leaderBias: 1,
-  thinkMeanMs: 20,
 };
 
 const MISPLACED_DISKS: Focus = {
@@ -377,9 +362,8 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'members-without-joint-phase',
     sentence: 'Members change at once, without a phase in which the old ones count too.',
     checker: 'log agreement',
-    focus: EXCHANGES,
-    firstSeed: 28,
-    steps: 30_000,
+    focus: { ...IDLE, exchangeEveryMs: 100, electionTimeoutMs: 600, heartbeatIntervalMs: 60 },
+    scenario: partitionWithLearners(3000),
     apply: () => patchMethod(MembershipChanger.prototype, 'computeOutgoing', () => () => []),
   },
   {

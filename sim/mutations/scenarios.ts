@@ -106,3 +106,24 @@ export function campaignBehind(downMs: number): Scenario {
     cluster.start(complete);
   };
 }
+
+/** A leader is cut off together with the two learners that are to replace the other voters of its group. */
+export function partitionWithLearners(forMs: number): Scenario {
+  return async (cluster, until) => {
+    const listSide = (): readonly string[] => {
+      for (const { id, server } of cluster.running())
+        for (const { local } of server?.status.groupStatus() ?? []) {
+          if (local?.role !== 'leader' || local.learners.length !== 2) continue;
+          if (local.learners.every((learner) => (local.matchIndexes[learner] ?? 0) > 0))
+            return [id, ...local.learners];
+        }
+      return [];
+    };
+    await reach(until, 'a leader with two learners that have entries', () => listSide().length > 0);
+    const side = listSide();
+    for (const from of cluster.nodes)
+      for (const to of cluster.nodes)
+        if (side.includes(from.id) !== side.includes(to.id)) cluster.fabric.block(from.index, to.index);
+    await wait(until, forMs);
+  };
+}
