@@ -16,6 +16,7 @@ import {
   type QuorumWrite,
 } from '../../src/protocol/quorum/types.js';
 import { QuorumWrites } from '../../src/protocol/quorum/writes.js';
+import { HybridClock } from '../../src/protocol/time/hybrid-clock.js';
 import { QuorumStore } from '../../src/store/eventual/quorum-store.js';
 import { RemovalBounds } from '../../src/store/eventual/removal-bounds.js';
 import { StoredBucket } from '../../src/store/eventual/stored-bucket.js';
@@ -23,7 +24,7 @@ import { patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import { IDLE, withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
-import { isolateEach } from './scenarios.js';
+import { isolateEach, restartWithWrongClock } from './scenarios.js';
 
 /** Clients use only eventual buckets, and clocks agree. */
 const EVENTUAL: Focus = {
@@ -348,15 +349,11 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'drift-is-not-refused',
-    sentence: 'A replica takes versions from any future, and sets its clock by them.',
+    sentence: 'A node accepts and assigns versions from any future.',
     checker: 'clocks',
-    focus: {
-      ...EVENTUAL,
-      wrongClockMs: 10_000,
-      quorum: { ...EVENTUAL.quorum, maxClockDriftMs: 500 },
-    },
-    firstSeed: 4,
-    steps: 30_000,
+    focus: { ...IDLE, eventualClients: 6, homeRate: 1, quorum: EVENTUAL.quorum },
+    nodes: 3,
+    scenario: restartWithWrongClock(5000),
     apply: () =>
       undoAll([
         patchMethod(
@@ -374,6 +371,17 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
           (original) =>
             function (this: AntiEntropy, from, body, nowMs, timeMs) {
               original.call(this, from, body, nowMs, timeMs + FAR_AHEAD_MS);
+            },
+        ),
+        patchMethod(
+          HybridClock.prototype,
+          'next',
+          (original) =>
+            function (this: HybridClock, timeMs, atLeastAbove) {
+              return (
+                original.call(this, timeMs, atLeastAbove) ||
+                original.call(this, timeMs + FAR_AHEAD_MS, atLeastAbove)
+              );
             },
         ),
       ]),

@@ -104,8 +104,10 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   {
     name: 'displaced-writes-are-not-told',
     sentence: 'Clients are not informed that a write was replaced by a no-op.',
-    checker: 'liveness',
-    focus: withoutSlowFaults(RESTLESS),
+    checker: 'replica',
+    focus: { ...IDLE, replication: 'mencius', writeOnceClients: 6 },
+    nodes: 3,
+    scenario: isolateEach(600),
     apply: () => changeEffects((effects) => ({ ...effects, proposalsLost: false })),
   },
   {
@@ -127,7 +129,7 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   {
     name: 'turns-are-used-twice',
     sentence: 'A member proposes in an instance that it has already used.',
-    checker: 'log agreement',
+    checker: 'replica',
     focus: withoutSlowFaults(MENCIUS),
     apply: () =>
       patchMethod(

@@ -127,3 +127,19 @@ export function partitionWithLearners(forMs: number): Scenario {
     await wait(until, forMs);
   };
 }
+
+/** A node restarts while it is cut off, so that it goes by its own clock, which is now ahead. Then it meets the others again. */
+export function restartWithWrongClock(aheadMs: number): Scenario {
+  return async (cluster, until) => {
+    const [victim] = pickThree(cluster);
+    await wait(until, 300);
+    cluster.kill(victim, 'keep');
+    victim.machine.clock.aheadMs = aheadMs;
+    isolate(cluster, victim);
+    cluster.start(victim);
+    await wait(until, 3000);
+    cluster.fabric.healAll();
+    // The others accept its versions only when their time has come.
+    await wait(until, aheadMs);
+  };
+}
