@@ -351,7 +351,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
     name: 'drift-is-not-refused',
     sentence: 'A node accepts and assigns versions from any future.',
     checker: 'clocks',
-    focus: { ...IDLE, eventualClients: 6, homeRate: 1, quorum: EVENTUAL.quorum },
+    focus: { ...IDLE, eventualClients: 6, homeRate: 1, quorum: { ...EVENTUAL.quorum } },
     nodes: 3,
     scenario: restartWithWrongClock(5000),
     apply: () =>

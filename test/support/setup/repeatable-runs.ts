@@ -12,7 +12,7 @@ if (!IS_CAMPAIGN) fc.configureGlobal({ seed: 1 });
 const shippedLimits = { ...LIMITS };
 afterAll(() => void Object.assign(LIMITS, shippedLimits));
 
-// A process emits only so many warnings, and one file can use them up.
+// A process emits a limited number of warnings, and one file can use them up.
 EMITTED_WARNINGS.clear();
 
 // The runner keeps the calls and implementations of all spies, and with them whole clusters, which slow each later garbage collection.
