@@ -137,7 +137,8 @@ test('a server whose directory is replaced by a copy exits with DIRECTORY_LOST',
   const directory = join(newDirectory(), 'data');
   const ports = ['--set', ...['resp', 'http', 'grpc'].map((name) => `listen.${name}=127.0.0.1:0`)];
   const server = await runCli(['start', '--db-location', directory, ...ports]);
-  await waitFor('the server', TIMEOUT_MS, () => server.output().includes('the node serves') || undefined);
+  // The start writes this file last. A pause between the check of its path and the write would put it into the copy.
+  await waitFor('the server', TIMEOUT_MS, () => existsSync(join(directory, 'local-login.json')) || undefined);
   process.kill(server.pid, 'SIGSTOP');
   cpSync(directory, `${directory}.copy`, { recursive: true });
   renameSync(directory, `${directory}.old`);
