@@ -12,6 +12,8 @@ import type { QuoinProcess } from '../processes/fleet.js';
 const DEADLINE_MS = 0.9 * LIMITS.requestTimeoutMs;
 /** A request that has waited this long may have outlasted the grace of a node that stops. */
 const STOP_GRACE_MS = 900;
+/** Until its accept queue has been empty, a node takes new connections for ones from before its absence (`api/resp/absences.ts`). */
+const ACCEPT_QUEUE_MS = 1000;
 const ABSENT = 'Redis connections';
 const CUT_OFF = 'the node reaches no majority of a group';
 const IN_CONTACT = 'the node reaches a majority of all groups again';
@@ -50,7 +52,7 @@ export function isBlind(incident: Incident): boolean {
 function hasCause(incident: Incident): boolean {
   const { process, connectedAtMs, atMs } = incident;
   const wasAbsent = listLogTimes(incident, ABSENT).some(
-    (timeMs) => connectedAtMs <= timeMs && timeMs <= atMs,
+    (timeMs) => timeMs <= atMs && (connectedAtMs <= timeMs || atMs - timeMs < ACCEPT_QUEUE_MS),
   );
   return process.terminatedAtMs <= atMs || wasAbsent || wasCutOff(incident, connectedAtMs);
 }
