@@ -1,5 +1,6 @@
 /** Applies the absences of a node to all its connections, including those that the kernel has accepted for it. */
 import { LIMITS } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
 import type { NodeServer } from '../../node/types.js';
 import type { ClientSession } from './session/session.js';
 
@@ -16,13 +17,15 @@ export class AbsenceSweeper {
   /** The simulator replaces this, to use virtual time. */
   defer = (callback: () => void): void => void setImmediate(callback);
   readonly #server: SweptServer;
+  readonly #logger: Logger;
   /** Set from an absence until the accept queue has been empty. Node.js may accept only one connection in each loop iteration. */
   #backlog: { readonly sinceMs: number; accepted: number; quietIterations: number } | undefined;
   #sweptRevision = 0;
   #sweptAtMs = -Infinity;
 
-  constructor(server: SweptServer) {
+  constructor(server: SweptServer, logger: Logger) {
     this.#server = server;
+    this.#logger = logger;
     const { lateWrites, lifecycle } = server.node.status;
     lateWrites.onAbsence((sinceMs) => {
       if (this.#backlog === undefined) this.defer(this.#pollBacklog);
@@ -42,8 +45,16 @@ export class AbsenceSweeper {
   }
 
   readonly #pollBacklog = (): void => {
-    if (++this.#backlog!.quietIterations < QUIET_ITERATIONS) this.defer(this.#pollBacklog);
-    else this.#backlog = undefined;
+    const backlog = this.#backlog!;
+    if (++backlog.quietIterations < QUIET_ITERATIONS) {
+      this.defer(this.#pollBacklog);
+      return;
+    }
+    this.#backlog = undefined;
+    this.#logger.info(
+      { connections: backlog.accepted },
+      'the node has emptied its accept queue, whose connections count as opened before its absence',
+    );
   };
 
   #tick(nowMs: number): void {

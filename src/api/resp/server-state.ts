@@ -113,7 +113,7 @@ export class ServerState {
     this.remoteClients = new RemoteClients(node, this.sessions);
     this.node = node;
     this.sentinel = new Sentinel(this);
-    this.absences = new AbsenceSweeper(this);
+    this.absences = new AbsenceSweeper(this, logger);
     this.traffic = node.status.traffic.resp;
     this.tracking = new Tracking(node, access);
     this.limits = limits;

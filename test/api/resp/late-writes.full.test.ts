@@ -5,6 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { SimulatedClock } from '../../../sim/env/clock.js';
 import { listShards } from '../../../sim/shards.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import type { IsolationMonitor } from '../../../src/node/isolation.js';
@@ -24,7 +25,10 @@ const BRIEF_MS = 1200;
 const LONG_MS = 2000;
 
 async function open(options: StartOptions = {}, count = 3) {
-  const cluster = await openSimulatedCluster({ buckets, electionTimeoutMs, ...options }, count);
+  const logger = { ...SILENT_LOGGER, info: vi.fn() };
+  const cluster = await openSimulatedCluster({ buckets, electionTimeoutMs, ...options }, count, () => ({
+    logger,
+  }));
   const { world, nodes, settle, findLeader } = cluster;
   const master = findLeader();
   const [follower, other] = nodes.filter((node) => node !== master) as [Node, Node];
@@ -43,7 +47,7 @@ async function open(options: StartOptions = {}, count = 3) {
     expect(await world.run(other, ['exists', key])).toBe(0);
     await settle(socket.untilClosed());
   };
-  return { ...cluster, master, follower, other, hang, write, expectDropped };
+  return { ...cluster, master, follower, other, logger, hang, write, expectDropped };
 }
 
 function findKey({ data }: Node, leader: Node): string {
@@ -95,7 +99,7 @@ test('a master forwards writes of other groups only once it knows that it is sti
 test.each(['raft', 'mencius', 'primary'] as const)(
   'a node that has hung drops the writes to a %s bucket in its sockets and its accept queue',
   async (replication) => {
-    const { follower, connect, settle, hang, write, expectDropped } = await open({
+    const { follower, logger, connect, settle, hang, write, expectDropped } = await open({
       buckets: [{ ...buckets[0]!, replication }],
     });
     const client = await connect(follower);
@@ -107,6 +111,9 @@ test.each(['raft', 'mencius', 'primary'] as const)(
     await write(client, 'SET k old');
     await settle(closed);
     await expectDropped(client);
+    expect(logger.info.mock.calls).toEqual([
+      [{ connections: queued.length }, expect.stringContaining('accept queue')],
+    ]);
   },
 );
 

@@ -3,15 +3,17 @@ import { expect, test } from 'vitest';
 import { type Incident, Incidents, isBlind } from '../../support/drills/incidents.js';
 
 const ABSENT = 'the node was absent, and closes the Redis connections';
+const QUEUE_EMPTIED = 'the node has emptied its accept queue';
 const CUT_OFF = 'the node reaches no majority of a group';
 const IN_CONTACT = 'the node reaches a majority of all groups again';
 
 test.each<[string, Record<number, string>, string]>([
   ['has logged nothing', {}, 'needless'],
-  ['was absent before the client connected', { 5: ABSENT }, 'needless'],
+  ['was absent before the client connected', { 8: ABSENT, 9: QUEUE_EMPTIED }, 'needless'],
   ['was absent or cut off afterwards', { 23: ABSENT, 24: CUT_OFF }, 'needless'],
   ['was cut off before the client connected', { 5: CUT_OFF, 6: IN_CONTACT }, 'needless'],
   ['was absent', { 21: ABSENT }, 'ordered'],
+  ['emptied its accept queue after the client connected', { 9: ABSENT, 11: QUEUE_EMPTIED }, 'ordered'],
   ['was cut off before the request', { 11: CUT_OFF, 12: IN_CONTACT }, 'ordered'],
   ['was cut off during the request', { 11: CUT_OFF, 21: IN_CONTACT }, 'blind'],
   ['is cut off again', { 3: CUT_OFF, 4: IN_CONTACT, 5: CUT_OFF }, 'blind'],

@@ -12,11 +12,14 @@ import type { QuoinProcess } from '../processes/fleet.js';
 const DEADLINE_MS = 0.9 * LIMITS.requestTimeoutMs;
 /** A request that has waited this long may have outlasted the grace of a node that stops. */
 const STOP_GRACE_MS = 900;
+/** The messages with which a node begins and ends a state. */
+type LoggedState = readonly [begin: string, end: string];
 /** Until its accept queue has been empty, a node takes new connections for ones from before its absence (`api/resp/absences.ts`). */
-const ACCEPT_QUEUE_MS = 1000;
-const ABSENT = 'Redis connections';
-const CUT_OFF = 'the node reaches no majority of a group';
-const IN_CONTACT = 'the node reaches a majority of all groups again';
+const ABSENT: LoggedState = ['Redis connections', 'the node has emptied its accept queue'];
+const CUT_OFF: LoggedState = [
+  'the node reaches no majority of a group',
+  'the node reaches a majority of all groups again',
+];
 
 /** All times are those of `Date.now`, like the times in a node's log. */
 export interface Incident {
@@ -28,16 +31,16 @@ export interface Incident {
   readonly atMs: number;
 }
 
-function listLogTimes({ process }: Incident, text: string): number[] {
-  const lines = process.stderr.split('\n').filter((line) => line.includes(text));
-  return lines.map((line) => Date.parse(/"time":"([^"]+)"/.exec(line)?.[1] ?? ''));
-}
+const readTime = (line: string): number => Date.parse(/"time":"([^"]+)"/.exec(line)?.[1] ?? '');
 
-function wasCutOff(incident: Incident, sinceMs: number): boolean {
-  const endsAtMs = listLogTimes(incident, IN_CONTACT);
-  return listLogTimes(incident, CUT_OFF).some(
-    (startMs) => startMs <= incident.atMs && !endsAtMs.some((endMs) => startMs < endMs && endMs < sinceMs),
-  );
+/** Returns whether the node was in the state at some time between `sinceMs` and the incident. */
+function wasInState({ process, atMs }: Incident, [begin, end]: LoggedState, sinceMs: number): boolean {
+  const lines = process.stderr.split('\n').filter((line) => line.includes(begin) || line.includes(end));
+  return lines.some((line, index) => {
+    if (!line.includes(begin) || readTime(line) > atMs) return false;
+    const endLine = lines.slice(index).find((later) => later.includes(end));
+    return endLine === undefined || readTime(endLine) >= sinceMs;
+  });
 }
 
 /** Returns whether the node may have closed the connection without knowing the outcomes of its writes. */
@@ -45,16 +48,17 @@ export function isBlind(incident: Incident): boolean {
   const { process, waitedSinceMs, atMs } = incident;
   const isStopping = process.terminatedAtMs <= atMs;
   return (
-    atMs - waitedSinceMs >= (isStopping ? STOP_GRACE_MS : DEADLINE_MS) || wasCutOff(incident, waitedSinceMs)
+    atMs - waitedSinceMs >= (isStopping ? STOP_GRACE_MS : DEADLINE_MS) ||
+    wasInState(incident, CUT_OFF, waitedSinceMs)
   );
 }
 
 function hasCause(incident: Incident): boolean {
   const { process, connectedAtMs, atMs } = incident;
-  const wasAbsent = listLogTimes(incident, ABSENT).some(
-    (timeMs) => timeMs <= atMs && (connectedAtMs <= timeMs || atMs - timeMs < ACCEPT_QUEUE_MS),
+  return (
+    process.terminatedAtMs <= atMs ||
+    [ABSENT, CUT_OFF].some((state) => wasInState(incident, state, connectedAtMs))
   );
-  return process.terminatedAtMs <= atMs || wasAbsent || wasCutOff(incident, connectedAtMs);
 }
 
 export class Incidents {
