@@ -15,7 +15,7 @@ import {
   readU64,
 } from './format.js';
 
-/** In longer records different changes have the same effect on the checksum too often. */
+/** In longer records different changes have the same effect on the checksum too often, so only their headers are searched. */
 const MAX_RECORD_BYTES = 4096;
 const POLYNOMIAL = 0xedb88320;
 
@@ -56,12 +56,12 @@ export function identifyCorruptedRecord(
   if (start + RECORD_HEADER_BYTES > limit) return undefined;
   const length = bytes.readUInt32LE(start);
   const from = start + RECORD_PREFIX_BYTES;
-  if (length < RECORD_HEADER_BYTES - RECORD_PREFIX_BYTES || length > Math.min(MAX_RECORD_BYTES, limit - from))
-    return undefined;
+  if (length < RECORD_HEADER_BYTES - RECORD_PREFIX_BYTES || length > limit - from) return undefined;
   const end = from + length;
   const difference = (bytes.readUInt32LE(start + 4) ^ checksum(bytes, from, end)) >>> 0;
   const record = Buffer.from(bytes.subarray(from, end));
-  if (!isOneByte(difference) && !changeBack(record, difference)) return undefined;
+  const searchedBytes = length <= MAX_RECORD_BYTES ? length : ENTRY_OVERHEAD_BYTES - RECORD_PREFIX_BYTES;
+  if (!isOneByte(difference) && !changeBack(record, difference, searchedBytes)) return undefined;
   const group = record.readUInt32LE(0);
   const kind = record[4];
   if (kind === RecordKind.hardState) return { end, group, entry: undefined };
@@ -80,15 +80,15 @@ function isOneByte(difference: number): boolean {
 }
 
 /**
- * Traces the checksum back from the end to the byte that explains this difference, and corrects it. Returns false if no single
- * byte explains it.
+ * Traces the checksum back from the end to the byte that explains this difference, and corrects it. Returns false if none of
+ * the first `searchedBytes` explains it.
  */
-function changeBack(record: Buffer, difference: number): boolean {
+function changeBack(record: Buffer, difference: number, searchedBytes: number): boolean {
   let rest = difference;
   for (let at = record.length - 1; at >= 0; at--) {
     const byte = BYTE_OF[rest >>> 24]!;
     const added = ADDED[byte]!;
-    if (rest === added) {
+    if (rest === added && at < searchedBytes) {
       record[at] = record[at]! ^ byte;
       return true;
     }

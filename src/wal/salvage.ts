@@ -5,8 +5,8 @@
  * depend on the batch: a last batch that was never reported durable was being written, and is not a loss; and where batches are
  * missing, the number of lost records is unknown.
  *
- * The length field of a damaged record is trusted if whole records follow at the position that it gives. The reader does not
- * search for records: a client's value may look like one.
+ * The length field of a damaged record is trusted if whole records follow at the position that it gives, and no other record ends
+ * there. The reader never uses a record that it has found by searching: a client's value may look like one.
  */
 
 import { QuoinError } from '../base/errors.js';
@@ -89,10 +89,7 @@ export class Salvage {
       this.#lose(`${directory}/${segmentName(oldest - 1)}`, 0, 0, UNKNOWN_RECORDS, 'the oldest segments');
       this.#scanSegments(numbers);
     }
-    for (let isNew = true; isNew; ) {
-      isNew = false;
-      for (const group of this.groups.values()) if (group.explain()) isNew = true;
-    }
+    for (const group of this.groups.values()) group.explain();
     const lastSequence = this.#next - 1;
     const lacksNewest = this.#newestSegment < (options.newestSegment ?? 0);
     if (this.#end === undefined || lastSequence < this.#end.sequence || lacksNewest)

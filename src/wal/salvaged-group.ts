@@ -5,8 +5,9 @@
  * consequences:
  * - where a single byte has changed the checksum tells what the record was (`changed-byte.ts`): only the content of an entry is
  *   lost;
- * - a loss is *explained* when a group lacks an entry between two others, and the loss between them looks like that entry, or is
- *   the only remaining candidate. Then no other group has lost anything there;
+ * - a loss is *explained* when a group lacks an entry between two others, and the header of a lost record between them names
+ *   that entry. Then no other group has lost anything there. A gap alone explains nothing, because deleted segments, resets and
+ *   rewritten entries leave gaps too;
  * - with n records lost before entry i, the log was cut at i - n at the earliest: all entries below are certain.
  */
 import type { DamagedLog, EntryCondition } from '../protocol/damaged-log.js';
@@ -125,31 +126,20 @@ export class SalvagedGroup {
     if (isUnconfirmed === true) run.unconfirmed.add(index);
   }
 
-  /** Attributes to this group the losses that must have been its entries. Returns whether it found new ones. */
-  explain(): boolean {
-    let isNew = false;
+  /** Attributes to this group the losses that must have been its entries. */
+  explain(): void {
     for (const { first, missing, lossesFrom, lossesTo } of this.#runs) {
-      const lost = this.#losses.slice(lossesFrom, lossesTo);
-      const open = lost.filter(({ explainedBy }) => explainedBy === undefined);
+      const expected = first - missing;
       // Where a log is written again no entry is missing, but a lost one may have ended the former run, or begun this one.
-      if (missing <= 0)
-        for (const loss of open)
-          if (loss.entry?.group === this.number && [first - missing, first - 1].includes(loss.entry.index)) {
-            loss.explainedBy = this.number;
-            isNew = true;
-          }
-      const wanted = missing - countRecords(lost.filter((loss) => this.#wasEntryHere(loss)));
-      if (wanted <= 0 || open.length === 0) continue;
-      const alike = open.filter(
-        ({ entry }) => entry?.group === this.number && entry.index < first && entry.index >= first - missing,
-      );
-      // A count of several is not enough: one record may be a reset that skips as many entries, and another the vote of another group.
-      const isWhole = countRecords(open) === wanted && (wanted === 1 || countRecords(alike) === wanted);
-      const found = isWhole ? open : alike;
-      for (const loss of found) loss.explainedBy = this.number;
-      isNew ||= found.length > 0;
+      const fits = (index: number): boolean =>
+        missing > 0 ? expected <= index && index < first : index === expected || index === first - 1;
+      const lost = this.#losses.slice(lossesFrom, lossesTo);
+      const named = lost.filter(({ entry }) => entry?.group === this.number && fits(entry.index));
+      // The header of a batch between the missing entries held no record.
+      const headers =
+        missing > 0 && named.length === missing ? lost.filter(({ records }) => records === 0) : [];
+      for (const loss of [...named, ...headers]) loss.explainedBy ??= this.number;
     }
-    return isNew;
   }
 
   #wasEntryHere({ explainedBy, isHardState }: Loss): boolean {

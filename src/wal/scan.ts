@@ -16,6 +16,7 @@ import {
 import { formatLogName } from './log-name.js';
 
 const ZEROS = Buffer.alloc(64 * 1024);
+const RECORD_KINDS: readonly number[] = Object.values(RecordKind);
 /** A hard state can be shorter than an empty entry. Counting in this unit keeps one from hiding among lost entries. */
 const MIN_HARD_STATE_BYTES = RECORD_HEADER_BYTES + 8;
 
@@ -80,11 +81,29 @@ export function skipDamage(
     const length = bytes.readUInt32LE(at);
     if (length < RECORD_HEADER_BYTES - RECORD_PREFIX_BYTES || length > end - at - RECORD_PREFIX_BYTES) break;
     at += RECORD_PREFIX_BYTES + length;
+    if (at !== end && recordEnd(bytes, at, end) === -1) continue;
     // Each damaged record is skipped by itself, because its header may still tell which entry it was.
-    if (at === end || recordEnd(bytes, at, end) !== -1)
-      return { resumesAt: start + RECORD_PREFIX_BYTES + bytes.readUInt32LE(start), records: 1 };
+    const resumesAt = start + RECORD_PREFIX_BYTES + bytes.readUInt32LE(start);
+    return {
+      resumesAt,
+      records: mayHideRecords(bytes, start, resumesAt) ? countFitting(resumesAt - start) : 1,
+    };
   }
-  return { resumesAt: end, records: Math.max(1, Math.floor((end - start) / MIN_HARD_STATE_BYTES)) };
+  return { resumesAt: end, records: countFitting(end - start) };
+}
+
+const countFitting = (lengthBytes: number): number =>
+  Math.max(1, Math.floor(lengthBytes / MIN_HARD_STATE_BYTES));
+
+/**
+ * Returns whether another record seems to end where the damaged one at `start` does. A changed length can lead past whole records
+ * to the start of a later one. No checksum is computed, so that no value can make the search quadratic.
+ */
+function mayHideRecords(bytes: Buffer, start: number, end: number): boolean {
+  for (let at = start + RECORD_HEADER_BYTES; at + RECORD_HEADER_BYTES <= end; at++)
+    if (at + RECORD_PREFIX_BYTES + bytes.readUInt32LE(at) === end && RECORD_KINDS.includes(bytes[at + 12]!))
+      return true;
+  return false;
 }
 
 /** The entry that a damaged record probably was. */

@@ -36,6 +36,18 @@ test('a record is known whichever of its bytes has changed, and however', () => 
   }
 });
 
+test('a long record is known only if the changed byte is in its header', () => {
+  const whole = recordOf(2, 36, Buffer.alloc(100_000, 'value'));
+  for (let at = 4; at < 2 * ENTRY_OVERHEAD_BYTES; at++) {
+    const bytes = Buffer.from(whole);
+    bytes[LEAD + at] = bytes[LEAD + at]! ^ 0x41;
+    const expected = { end: whole.length - 3, group: 2, entry: { index: 36, term: 7, isUnconfirmed: false } };
+    expect(identifyCorruptedRecord(bytes, LEAD, bytes.length)).toEqual(
+      at < ENTRY_OVERHEAD_BYTES ? expected : undefined,
+    );
+  }
+});
+
 test('a record with more than one changed byte is not reconstructed', () => {
   const random = new SeededRandom('changed bytes');
   const whole = recordOf(2, 36, Buffer.from('a value'));

@@ -15,10 +15,10 @@ import { DIRECTORY, END_PATH, entry, LogHarness, segmentPath } from './log-harne
 const ENTRIES = 100;
 const SECTOR_BYTES = 512;
 
-function salvageAfter({ disk }: LogHarness, damage: (segment: Buffer) => Buffer): Salvage {
+function salvageAfter({ disk }: LogHarness, damage: (segment: Buffer) => Buffer, number = 1): Salvage {
   const files = disk.snapshot();
-  const segment = damage(Buffer.from(files.get(segmentPath(1))!));
-  disk.load(new Map(files).set(segmentPath(1), segment));
+  const segment = damage(Buffer.from(files.get(segmentPath(number))!));
+  disk.load(new Map(files).set(segmentPath(number), segment));
   return new Salvage({ disk, directory: DIRECTORY, owner: 0, endPath: END_PATH });
 }
 
@@ -135,4 +135,52 @@ it.each([
     return segment;
   });
   expect(salvage.groups.get(2)!.isHardStateKnown).toBe(true);
+});
+
+const overwrite = (payload: string) => (segment: Buffer) => {
+  segment.write('????', segment.indexOf(payload));
+  return segment;
+};
+
+it.each(['entry', 'vote'])(
+  "does not take a damaged %s for another group's entry in a deleted segment",
+  (kind) => {
+    const harness = new LogHarness({ endPath: END_PATH, segmentBytes: 1024 });
+    harness.log.append(2, [entry(1, 1, 'x'.repeat(1100))]);
+    harness.commit();
+    harness.log.saveHardState(1, { term: 1, votedFor: 'n1' });
+    harness.log.append(1, [entry(1, 1)]);
+    harness.commit();
+    if (kind === 'entry') harness.log.append(1, [entry(2, 1, 'damaged')]);
+    else harness.log.saveHardState(1, { term: 2, votedFor: 'damaged' });
+    harness.log.append(2, [entry(2, 1)]);
+    harness.commit();
+    harness.log.compact(2, 1);
+    harness.commit();
+    harness.log.append(2, [entry(3, 1)]);
+    harness.commit();
+    expect(harness.disk.exists(segmentPath(1))).toBe(false);
+    const group = salvageAfter(harness, overwrite('damaged'), 2).groups.get(1)!;
+    expect([group.isEndKnown, group.isHardStateKnown]).toEqual([false, false]);
+  },
+);
+
+it.each([
+  ['one bit', 35],
+  ['several bytes', 1000],
+])('does not overlook the record that a length with %s changed leads past', (_, payloadBytes) => {
+  const harness = new LogHarness({ endPath: END_PATH });
+  harness.log.append(1, [entry(1, 1)]);
+  harness.log.append(2, [entry(1, 1)]);
+  harness.commit();
+  harness.log.append(2, [entry(2, 1, 'damaged')]);
+  harness.log.append(1, [entry(2, 1, 'x'.repeat(payloadBytes))]);
+  harness.log.append(2, [entry(3, 1)]);
+  harness.commit();
+  const salvage = salvageAfter(harness, (segment) => {
+    const at = segment.indexOf('damaged') - ENTRY_OVERHEAD_BYTES;
+    segment.writeUInt32LE(segment.readUInt32LE(at) + ENTRY_OVERHEAD_BYTES + payloadBytes, at);
+    return segment;
+  });
+  expect(salvage.groups.get(1)!.isEndKnown).toBe(false);
 });
