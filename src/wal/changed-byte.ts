@@ -15,7 +15,7 @@ import {
   readU64,
 } from './format.js';
 
-/** In longer records different changes have the same effect on the checksum too often, so only their headers are searched. */
+/** In longer records different changes have the same effect on the checksum too often, so only a change in the header is trusted. */
 const MAX_RECORD_BYTES = 4096;
 const POLYNOMIAL = 0xedb88320;
 
@@ -60,8 +60,8 @@ export function identifyCorruptedRecord(
   const end = from + length;
   const difference = (bytes.readUInt32LE(start + 4) ^ checksum(bytes, from, end)) >>> 0;
   const record = Buffer.from(bytes.subarray(from, end));
-  const searchedBytes = length <= MAX_RECORD_BYTES ? length : ENTRY_OVERHEAD_BYTES - RECORD_PREFIX_BYTES;
-  if (!isOneByte(difference) && !changeBack(record, difference, searchedBytes)) return undefined;
+  const trustedBytes = length <= MAX_RECORD_BYTES ? length : ENTRY_OVERHEAD_BYTES - RECORD_PREFIX_BYTES;
+  if (!isOneByte(difference) && !changeBack(record, difference, trustedBytes)) return undefined;
   const group = record.readUInt32LE(0);
   const kind = record[4];
   if (kind === RecordKind.hardState) return { end, group, entry: undefined };
@@ -80,15 +80,16 @@ function isOneByte(difference: number): boolean {
 }
 
 /**
- * Traces the checksum back from the end to the byte that explains this difference, and corrects it. Returns false if none of
- * the first `searchedBytes` explains it.
+ * Traces the checksum back from the end to the byte that explains this difference, and corrects it. Returns false if no single
+ * byte explains it, or if one beyond the first `trustedBytes` does.
  */
-function changeBack(record: Buffer, difference: number, searchedBytes: number): boolean {
+function changeBack(record: Buffer, difference: number, trustedBytes: number): boolean {
   let rest = difference;
   for (let at = record.length - 1; at >= 0; at--) {
     const byte = BYTE_OF[rest >>> 24]!;
     const added = ADDED[byte]!;
-    if (rest === added && at < searchedBytes) {
+    if (rest === added) {
+      if (at >= trustedBytes) return false;
       record[at] = record[at]! ^ byte;
       return true;
     }

@@ -5,9 +5,8 @@
  * consequences:
  * - where a single byte has changed the checksum tells what the record was (`changed-byte.ts`): only the content of an entry is
  *   lost;
- * - a loss is *explained* when a group lacks an entry between two others, and the header of a lost record between them names
- *   that entry. Then no other group has lost anything there. A gap alone explains nothing, because deleted segments, resets and
- *   rewritten entries leave gaps too;
+ * - a loss is *explained* when a group lacks an entry between two others, and the loss between them names that entry in its
+ *   header, or is the only lost record. Then no other group has lost anything there;
  * - with n records lost before entry i, the log was cut at i - n at the earliest: all entries below are certain.
  */
 import type { DamagedLog, EntryCondition } from '../protocol/damaged-log.js';
@@ -32,7 +31,7 @@ export interface Loss extends DamagedRegion {
   /** The greatest possible number of lost records. */
   readonly records: number;
   /** The entry that was probably lost. */
-  readonly entry?: { readonly group: number; readonly index: number } | undefined;
+  entry?: { readonly group: number; readonly index: number } | undefined;
   /** Whether the record's own length field agrees with `lengthBytes`. */
   readonly isDelimited?: boolean;
   /** The lost record was a term and a vote. */
@@ -128,17 +127,24 @@ export class SalvagedGroup {
 
   /** Attributes to this group the losses that must have been its entries. */
   explain(): void {
-    for (const { first, missing, lossesFrom, lossesTo } of this.#runs) {
+    for (const [at, { first, missing, lossesFrom, lossesTo }] of this.#runs.entries()) {
       const expected = first - missing;
       // Where a log is written again no entry is missing, but a lost one may have ended the former run, or begun this one.
       const fits = (index: number): boolean =>
         missing > 0 ? expected <= index && index < first : index === expected || index === first - 1;
       const lost = this.#losses.slice(lossesFrom, lossesTo);
       const named = lost.filter(({ entry }) => entry?.group === this.number && fits(entry.index));
-      // The header of a batch between the missing entries held no record.
-      const headers =
-        missing > 0 && named.length === missing ? lost.filter(({ records }) => records === 0) : [];
-      for (const loss of [...named, ...headers]) loss.explainedBy ??= this.number;
+      for (const loss of named) loss.explainedBy = this.number;
+      // A count proves nothing before the first run, where entries may have been in a deleted segment. Nor does a count of several:
+      // one record may be a reset that skips as many entries, and another the vote of another group.
+      const isCounted = at > 0 && missing === 1 && countRecords(lost) === 1;
+      const isFilled = missing > 0 && named.length === missing;
+      for (const loss of lost) {
+        // The header of a batch among the missing entries held no record.
+        if (loss.explainedBy !== undefined || !(isCounted || (isFilled && loss.records === 0))) continue;
+        loss.explainedBy = this.number;
+        loss.entry = undefined;
+      }
     }
   }
 

@@ -113,6 +113,8 @@ export function entryAt(
   end: number,
 ): { readonly group: number; readonly index: number } | undefined {
   if (start + ENTRY_OVERHEAD_BYTES > end || bytes[start + 12] !== RecordKind.entry) return undefined;
+  // Zeros that reach from the checksum into the group would name group 0.
+  if (bytes.readUInt16LE(start + 7) === 0) return undefined;
   return { group: bytes.readUInt32LE(start + 8), index: readU64(bytes, start + RECORD_HEADER_BYTES) };
 }
 

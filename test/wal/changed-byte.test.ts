@@ -48,6 +48,16 @@ test('a long record is known only if the changed byte is in its header', () => {
   }
 });
 
+test('a changed byte in a long payload is not taken for one in the header with the same effect', () => {
+  const bytes = recordOf(2, 36, Buffer.alloc(200_000, 'value'));
+  const [inHeader, inPayload] = [Buffer.from(bytes), Buffer.from(bytes)];
+  const at = LEAD + 8;
+  inHeader[at] = bytes[at]! ^ 248;
+  inPayload[at + 145_212] = bytes[at + 145_212]! ^ 169;
+  expect(checksum(inPayload, at, bytes.length)).toBe(checksum(inHeader, at, bytes.length));
+  expect(identifyCorruptedRecord(inPayload, LEAD, bytes.length)).toBeUndefined();
+});
+
 test('a record with more than one changed byte is not reconstructed', () => {
   const random = new SeededRandom('changed bytes');
   const whole = recordOf(2, 36, Buffer.from('a value'));

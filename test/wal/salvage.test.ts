@@ -7,6 +7,7 @@ import {
   BATCH_HEADER_BYTES,
   BATCH_MARKER,
   ENTRY_OVERHEAD_BYTES,
+  RECORD_PREFIX_BYTES,
   SEGMENT_HEADER_BYTES,
 } from '../../src/wal/format.js';
 import { Salvage } from '../../src/wal/salvage.js';
@@ -181,6 +182,33 @@ it.each([
     const at = segment.indexOf('damaged') - ENTRY_OVERHEAD_BYTES;
     segment.writeUInt32LE(segment.readUInt32LE(at) + ENTRY_OVERHEAD_BYTES + payloadBytes, at);
     return segment;
+  });
+  expect(salvage.groups.get(1)!.isEndKnown).toBe(false);
+});
+
+/** Overwrites the group, the kind and the index of the entry with this payload. */
+const overwriteHeader = (payload: string) => (segment: Buffer) => {
+  segment.write('????????', segment.indexOf(payload) - ENTRY_OVERHEAD_BYTES + RECORD_PREFIX_BYTES);
+  return segment;
+};
+
+it('trusts another group when the only lost record lies between two entries that lack one', () => {
+  const harness = new LogHarness({ endPath: END_PATH });
+  harness.log.append(2, [entry(1, 1)]);
+  harness.log.append(1, [entry(1, 1), entry(2, 1, 'damaged'), entry(3, 1)]);
+  harness.commit();
+  expect(salvageAfter(harness, overwriteHeader('damaged')).groups.get(2)!.isEndKnown).toBe(true);
+});
+
+it('does not take an entry whose group is zeroed for one of group 0', () => {
+  const harness = new LogHarness({ endPath: END_PATH });
+  for (const group of [0, 1]) harness.log.append(group, [entry(1, 1)]);
+  harness.log.append(1, [entry(2, 1, 'damaged')]);
+  harness.log.append(0, [entry(2, 1)]);
+  harness.commit();
+  const salvage = salvageAfter(harness, (segment) => {
+    const at = segment.indexOf('damaged') - ENTRY_OVERHEAD_BYTES;
+    return segment.fill(0, at + 4, at + 12);
   });
   expect(salvage.groups.get(1)!.isEndKnown).toBe(false);
 });
