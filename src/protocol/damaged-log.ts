@@ -12,5 +12,5 @@ export interface DamagedLog {
   readonly appliedIndex: number;
   readonly lastIndex: number;
   /** An intact entry is at least as new as `hardState`. After `lastIndex`, intact means that there was no entry then. */
-  getCondition(index: number): EntryCondition;
+  readonly getCondition: (index: number) => EntryCondition;
 }

@@ -222,7 +222,9 @@ class LogRepair implements LogSource {
       salvaged.isHardStateKnown &&
       getLastEntry(own).index >= state.index;
     if (protocol?.ownedIndexes !== undefined && !isIntact)
-      return this.#rebuildFromSalvage(repair, protocol.ownedIndexes);
+      return repair.others.length === 0
+        ? this.#rebuildAlone(repair)
+        : this.#rebuildFromSalvage(repair, protocol.ownedIndexes);
     for (;;) {
       if (this.#options.env.clock.monotonicMs() >= this.#completeUntilMs) {
         own = withGapTo(own, salvaged.lastUnreadable(state.index));
@@ -306,12 +308,29 @@ class LogRepair implements LogSource {
   }
 
   /**
+   * The only member of a group needs no entry that its state reflects, but all later ones. It keeps the intact entries before those
+   * too, because damaged records of the store are restored from them.
+   */
+  #rebuildAlone({ logNumber, salvaged, state }: Repair): RebuiltGroup {
+    const { isEndKnown, hardState, lastIndex, getCondition } = salvaged.describeDamage(state.index);
+    let index = lastIndex;
+    while (index > salvaged.markIndex && getCondition(index) === 'intact') index--;
+    if (!isEndKnown || index > state.index)
+      throw this.#createLossError(`promises in group ${toGroupId(logNumber)} are missing`);
+    const base = { index, term: index === 0 ? 0 : state.term };
+    return {
+      number: logNumber,
+      base,
+      hardState,
+      entries: this.#salvage.read(logNumber, salvaged.heldAfter(index)),
+    };
+  }
+
+  /**
    * Rebuilds the log from the salvaged records alone. Other members must have the missing ones, but need not respond now. Entries
    * that the state already reflects stay too, because other members may need them, and damaged records may have no other copy.
    */
-  #rebuildFromSalvage({ logNumber, others, salvaged, state }: Repair, protocol: OwnedIndexes): RebuiltGroup {
-    if (others.length === 0)
-      throw this.#createLossError(`promises in group ${toGroupId(logNumber)} are missing`);
+  #rebuildFromSalvage({ logNumber, salvaged, state }: Repair, protocol: OwnedIndexes): RebuiltGroup {
     const held = salvaged.heldAfter(Math.min(salvaged.markIndex, state.index));
     const baseIndex = Math.min(state.index, (held[0]?.index ?? Number.POSITIVE_INFINITY) - 1);
     const conditions = salvaged.isHardStateKnown ? salvaged.findConditions() : undefined;
@@ -523,7 +542,10 @@ class LogRepair implements LogSource {
       stored === undefined ? salvaged.markIndex : decodeGroupNote(JOURNAL_LOG, stored).appliedIndex;
     const held = salvaged.heldAfter(base).filter(({ isReadable }) => isReadable);
     const isWhole =
-      salvaged.isEndKnown && salvaged.isReadable && held.every(({ index }, at) => index === base + 1 + at);
+      salvaged.isEndKnown &&
+      salvaged.lastUnreadable(Number.POSITIVE_INFINITY) <= base &&
+      salvaged.markIndex <= base + held.length &&
+      held.every(({ index }, at) => index === base + 1 + at);
     if (!isWhole) {
       if ((map?.nodes.length ?? 1) === 1)
         throw this.#createLossError('records of eventual buckets are missing');
