@@ -3,8 +3,8 @@
  * damage to data that is rarely written and never read would be noticed only after the last intact replica is gone.
  *
  * Reading verifies the checksum of each record. Then the records of the slot are compared with its stored digest, which detects
- * records that have vanished from the disk or reappeared. A slot that is read in several batches is compared only if it has not
- * changed meanwhile. The keys of collections are passed on, to have their counts checked (`collection-scrubber.ts`).
+ * records that have vanished from the disk or reappeared. A slot that is read in several batches is compared only if it has the
+ * same digest at each of them. The keys of collections are passed on, to have their counts checked (`collection-scrubber.ts`).
  *
  * Invariant: the scrubber uses at most `SHARE` of the event loop's time, even if a round takes very long.
  */
@@ -27,6 +27,9 @@ const BUSY_PAUSE_MS = 20;
 const NOTHING: RangeDigest = { digest: 0, count: 0 };
 /** Fraction of the interval after which the first round begins. */
 const FIRST_ROUND_SHARE = 1 / 24;
+
+const isSameDigest = (one: RangeDigest, other: RangeDigest): boolean =>
+  one.digest === other.digest && one.count === other.count;
 
 export interface ScrubberOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -54,8 +57,9 @@ export class Scrubber {
   #tables: string[] = [];
   #slot = 0;
   #keyHash = 0;
-  /** The digest of the current slot when its first batch was read, and the digest of the batches read so far. */
-  #expected: RangeDigest = NOTHING;
+  /** The digest of the current slot at each batch so far, or undefined if it has changed. It may change back before the last one. */
+  #expected: RangeDigest | undefined;
+  /** The digest of the batches read so far. */
   #found: RangeDigest = NOTHING;
   /** Keys of the last batch that may have collections, and are not checked yet. */
   readonly #unchecked: { readonly bucketId: number; readonly key: Buffer }[] = [];
@@ -169,10 +173,12 @@ export class Scrubber {
   #note(table: HostedTable, fromKeyHash: number, toKeyHash: number): void {
     // For a table with a copy in memory, the digest describes that copy.
     if (table.disk !== undefined) return;
+    const current = this.#getExpectedDigest(table);
     if (fromKeyHash === slotToFirstKeyHash(this.#slot)) {
-      this.#expected = this.#getExpectedDigest(table);
+      this.#expected = current;
       this.#found = NOTHING;
-    }
+    } else if (this.#expected !== undefined && !isSameDigest(current, this.#expected))
+      this.#expected = undefined;
     const { digest, count } = table.engine.digestOfRange(fromKeyHash, toKeyHash);
     this.#found = { digest: (this.#found.digest + digest) >>> 0, count: this.#found.count + count };
   }
@@ -180,9 +186,7 @@ export class Scrubber {
   #verify(table: HostedTable): void {
     if (table.disk !== undefined || this.#hasTruncatedKey || table.engine.isCounting?.(this.#slot) === true)
       return;
-    const now = this.#getExpectedDigest(table);
-    const hasChanged = now.digest !== this.#expected.digest || now.count !== this.#expected.count;
-    if (!hasChanged && (now.digest !== this.#found.digest || now.count !== this.#found.count))
+    if (this.#expected !== undefined && !isSameDigest(this.#expected, this.#found))
       throw new QuoinError('VALUE_DAMAGED', `slot ${this.#slot} does not hold the records that were written`);
   }
 }

@@ -110,6 +110,23 @@ test('a slot that takes several portions is compared as a whole, unless it chang
   expect(world.found).toEqual([`1/${slot}/true`]);
 });
 
+test('a key that comes and goes while its slot is read is no damage', () => {
+  const world = new Scrubbed();
+  const engine = world.add('1');
+  for (let i = 0; i < 10; i++) engine.write(`{t}${i}`, 'v'.repeat(100_000));
+  const brief = Array.from({ length: 100 }, (_, i) => `{t}brief${i}`);
+  const passBatch = (): void => {
+    for (const { reads } = world; world.reads === reads; ) world.pass(20);
+  };
+  passBatch();
+  for (const key of brief) engine.write(key, 'v');
+  passBatch();
+  for (const key of brief) engine.remove(0, Buffer.from(key));
+  while (world.scrubber.rounds === 0) world.pass(20);
+  expect(world.reads).toBeGreaterThan(2);
+  expect(world.found).toEqual([]);
+});
+
 test('a batch on a slow disk ends by time, and the next one continues behind it', () => {
   const world = new Scrubbed();
   const engine = new CheckedEngine(() => {
