@@ -12,7 +12,7 @@
  * - the messages of one loop iteration are sent in this order: mutations, then queries, so that a replica has the writes of an
  *   iteration before it serves the reads of that iteration. For a single key they are sent in the order of the requests. That
  *   does not cover a read that asks a further replica later: a client whose read must not see its own later write sends the write
- *   after the read is answered, as Redis connections do (`api/resp/session/pending-read-keys.ts`).
+ *   after the read is answered, as Redis connections do (`api/operations/pipeline.ts`).
  */
 import { VERSION_EPOCH_MS } from '../../base/eventual-version.js';
 import { COUNTERS_PER_MS, composeVersion, MAX_ORDINALS, versionOrdinal } from '../time/hybrid-clock.js';

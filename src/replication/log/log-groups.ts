@@ -461,8 +461,8 @@ export class LogGroups implements ReplicationRuntime {
     const mayBeLate =
       request.definition.isWrite && !request.isRepeat && !this.#silentSenders.admitsWrite(from, group);
     if (replica === undefined || !request.isAdmitted || mayBeLate) request.refuse('not-leader');
-    // This rejection makes the sender hold back only the requests of this slot.
-    else if (request.isEarly) request.refuse('moved');
+    // With `moved` the sender holds back only the requests of this slot. A full disk rejects a whole pipeline without that delay.
+    else if (request.isEarly) request.refuse(replica.findRejection(request) ?? 'moved');
     else {
       const { backlogBytes } = replica;
       if (backlogBytes >= LIMITS.maxEntryBytes) request.reportBacklog(backlogBytes);

@@ -261,7 +261,8 @@ export class RemoteRequest implements PendingRequest {
 
   refuse(rejection: Rejection): void {
     this.#largeInProgress.delete(this.#inProgressKey);
-    if (rejection === 'moved') this.#expected.noteRejected(this.#sequence);
+    // If a final rejection is lost, its write comes again too.
+    if (rejection === 'moved' || this.definition.isWrite) this.#expected.noteRejected(this.#sequence);
     // Requests for other slots need not wait for a request whose slot has moved.
     if (!['overloaded', 'moved', 'missing', 'no-room', 'no-replicas'].includes(rejection))
       this.#gate.noteRejected(this.sender, this.#boot, this.#logNumber, this.#sequence);

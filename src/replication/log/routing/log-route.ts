@@ -360,6 +360,9 @@ export class LogRoute {
     routed.isHeld = true;
     if (this.#movingSlots.size === 0) this.#nextTryMs = this.#host.env.clock.monotonicMs() + MOVING_RETRY_MS;
     this.#movingSlots.add(routed.slot);
+    // The leader may have waited only for a predecessor that has failed since. Then the slot's other clients must not wait either.
+    if (routed.predecessor !== 0 && this.#window.skipFinishedPredecessors(routed) === undefined)
+      this.#nextTryMs = 0;
   }
 
   refused(routed: RoutedRequest, rejection: Rejection): void {

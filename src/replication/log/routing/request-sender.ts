@@ -106,7 +106,7 @@ export class RequestSender {
     const predecessor =
       routed.predecessor === 0 || level.inUse < PREDECESSOR_LEVEL
         ? undefined
-        : this.#window.find(routed.predecessor);
+        : this.#window.skipFinishedPredecessors(routed);
     const forwarded: ForwardedRequest = {
       sequence: routed.sequence,
       acknowledgedBelow: routed.acknowledgedBelow,
@@ -114,7 +114,7 @@ export class RequestSender {
       throughLog: routed.throughLog,
       session: routed.requestId === routed ? undefined : routed.requestId,
       slotsTag: request.slotsTag,
-      predecessor: predecessor?.sentTo === leader && !predecessor.done ? predecessor.sequence : 0,
+      predecessor: predecessor?.sentTo === leader ? predecessor.sequence : 0,
       followedTerm:
         routed.throughLog || level.inUse < FOLLOWED_TERM_LEVEL
           ? undefined

@@ -50,6 +50,14 @@ export class RequestWindow {
     return offset < 0 ? undefined : this.#requests[this.#head + offset];
   }
 
+  /** Makes the nearest open request the predecessor, and returns it. One may have failed while the one before it is still open. */
+  skipFinishedPredecessors(routed: RoutedRequest): RoutedRequest | undefined {
+    let predecessor = this.find(routed.predecessor);
+    while (predecessor?.done === true) predecessor = this.find(predecessor.predecessor);
+    routed.predecessor = predecessor?.sequence ?? 0;
+    return predecessor;
+  }
+
   /** Yields the unfinished requests in order. Requests may finish and be added meanwhile. */
   *[Symbol.iterator](): Generator<RoutedRequest> {
     for (let sequence = this.acknowledgedBelow; sequence < this.nextSequence; sequence++) {

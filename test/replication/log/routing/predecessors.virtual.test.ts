@@ -1,53 +1,87 @@
-/** A forwarded pipeline keeps its order when the leader misses one of its requests. */
+/** A forwarded pipeline keeps its order when the leader misses or rejects one of its requests. */
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { patchMethod } from '../../../../sim/patch.js';
 import { computeSlot } from '../../../../src/base/slots.js';
-import { MESSAGE } from '../../../../src/peers/frame.js';
+import { MESSAGE, type MessageKind } from '../../../../src/peers/frame.js';
 import { LogGroups } from '../../../../src/replication/log/log-groups.js';
+import type { Rejection } from '../../../../src/replication/log/replica/pending.js';
 import { WritePath } from '../../../../src/replication/log/replica/writes/write-path.js';
 import { ExpectedRequests, Predecessors } from '../../../../src/replication/log/routing/predecessors.js';
 import { NodeWorld, SPREAD_BUCKET } from '../../../support/nodes/nodes.js';
 
-function loseFirstRequest(): () => void {
+function loseFirst(kind: MessageKind): () => void {
   let count = 0;
   return patchMethod(
     LogGroups.prototype,
     'receive',
     (receive) =>
       function (this: LogGroups, ...args) {
-        if (args[1] !== MESSAGE.forwardRequests || count++ > 0) receive.apply(this, args);
+        if (args[1] !== kind || count++ > 0) receive.apply(this, args);
       },
   );
 }
 
-function lackSlotOnce(): () => void {
-  const spy = vi.spyOn(WritePath.prototype, 'check').mockReturnValueOnce('moved');
+function rejectNext(rejection: Rejection, count = 1): () => void {
+  const spy = vi.spyOn(WritePath.prototype, 'check');
+  for (let i = 0; i < count; i++) spy.mockReturnValueOnce(rejection);
   return () => spy.mockRestore();
+}
+
+async function startFollower(keys: 'together' | 'spread') {
+  const world = new NodeWorld('predecessors', 3);
+  for (const number of [0, 1, 2]) await world.start(number, { buckets: [{ ...SPREAD_BUCKET, keys }] });
+  const nodes = [...world.nodes.values()];
+  await world.until('all nodes are ready', () => nodes.every((node) => node.status.ready()));
+  await world.pass(2000);
+  await world.run(nodes[0]!, ['DEL', 'list']);
+  const bucket = nodes[0]!.data.bucketByName('default')!;
+  const { leader } = nodes[0]!.data.locate(bucket.slot ?? computeSlot(Buffer.from('list')), bucket);
+  const follower = nodes.find(({ id }) => id !== leader)!;
+  /** Pushes the values in one pipeline, and returns the list. */
+  const push = async (values: readonly string[]): Promise<unknown> => {
+    const client = {};
+    const replies = values.map((value) => world.submit(follower, ['RPUSH', 'list', value], { client }));
+    await world.until('all are answered', () => replies.every(({ length }) => length > 0));
+    return world.run(follower, ['LRANGE', 'list', 0, -1]);
+  };
+  return { world, push };
 }
 
 describe.each(['together', 'spread'] as const)('with keys %s', (keys) => {
   test.each([
-    ['is lost on its way', loseFirstRequest],
-    ['arrives just before its slot is repaired', lackSlotOnce],
+    ['is lost on its way', () => loseFirst(MESSAGE.forwardRequests)],
+    ['arrives just before its slot is repaired', () => rejectNext('moved')],
   ])('no write overtakes one that %s', async (_fault, inject) => {
-    const world = new NodeWorld('predecessors', 3);
-    for (const number of [0, 1, 2]) await world.start(number, { buckets: [{ ...SPREAD_BUCKET, keys }] });
-    const nodes = [...world.nodes.values()];
-    await world.until('all nodes are ready', () => nodes.every((node) => node.status.ready()));
-    await world.pass(2000);
-    await world.run(nodes[0]!, ['DEL', 'list']);
-    const bucket = nodes[0]!.data.bucketByName('default')!;
-    const { leader } = nodes[0]!.data.locate(bucket.slot ?? computeSlot(Buffer.from('list')), bucket);
-    const follower = nodes.find(({ id }) => id !== leader)!;
+    const { push } = await startFollower(keys);
     onTestFinished(inject());
-    const client = {};
-    const replies = ['a', 'b', 'c'].map((value) =>
-      world.submit(follower, ['RPUSH', 'list', value], { client }),
-    );
-    await world.until('all are answered', () => replies.every(({ length }) => length > 0));
-    expect(await world.run(follower, ['LRANGE', 'list', 0, -1])).toEqual(['a', 'b', 'c']);
+    expect(await push(['a', 'b', 'c'])).toEqual(['a', 'b', 'c']);
   });
+});
+
+test.each(['no-room', 'no-replicas', 'overloaded'] as const)(
+  'no write overtakes one whose rejection (%s) is lost',
+  async (rejection) => {
+    const { push } = await startFollower('together');
+    onTestFinished(rejectNext(rejection));
+    onTestFinished(loseFirst(MESSAGE.forwardReplies));
+    expect(await push(['a', 'b', 'c'])).toEqual(['a', 'b', 'c']);
+  },
+);
+
+test('a write waits for an open one also when the write between them has failed', async () => {
+  const { push } = await startFollower('together');
+  onTestFinished(rejectNext('no-room', 2));
+  onTestFinished(loseFirst(MESSAGE.forwardReplies));
+  expect(await push(['a', 'b', 'c'])).toEqual(['a', 'c']);
+});
+
+test('a full disk rejects a long pipeline at once, and hardly delays the accepted write behind it', async () => {
+  const { world, push } = await startFollower('together');
+  onTestFinished(rejectNext('no-room', 100));
+  const beganMs = world.scheduler.nowMs;
+  expect(await push([...new Array<string>(100).fill('rejected'), 'last'])).toEqual(['last']);
+  expect(world.scheduler.nowMs - beganMs).toBeLessThan(100);
 });
 
 test('the predecessor of a request is the last pending one of the same client and slot', () => {
