@@ -253,21 +253,21 @@ describe('the receiver of forwarded requests', () => {
   }
 
   test.each([
-    ['not-leader', false, false],
-    ['leadership-lost', false, false],
-    ['behind', false, false],
-    ['moved', true, true],
-    ['missing', true, false],
-    ['overloaded', true, false],
-    ['no-room', true, false],
-    ['no-replicas', true, false],
+    ['not-leader', false],
+    ['leadership-lost', false],
+    ['behind', false],
+    ['moved', true],
+    ['missing', true],
+    ['overloaded', true],
+    ['no-room', true],
+    ['no-replicas', true],
   ] as const)(
-    'after %s admits the next one: %s; holds its successor: %s',
-    (rejection, isAdmitted, isEarly) => {
+    'holds the successor of a write after %s; admits other requests: %s',
+    (rejection, isAdmitted) => {
       const { fixture, arrive } = openHost();
       arrive(1).refuse(rejection);
       expect(decodeForwardedReply(fixture.replies()[0]!, BOOT)?.rejection).toBe(rejection);
-      expect(arrive(2, { predecessor: 1 })).toMatchObject({ isAdmitted, isEarly });
+      expect(arrive(2, { predecessor: 1 })).toMatchObject({ isAdmitted, isEarly: true });
     },
   );
 
