@@ -339,6 +339,9 @@ function createStatus(node: FakeNode): StatusApi {
   };
 }
 
+/** Clients guess ports, and accept a server there by this id. So the fakes of test files that run at the same time must not share it. */
+const CLUSTER_ID = `fake-${process.pid}`;
+
 interface FakeNodeOptions {
   readonly id?: string;
   readonly store?: FakeStore;
@@ -354,7 +357,7 @@ export class FakeNode implements NodeServer {
   readonly admin: AdminApi;
   readonly status: StatusApi;
   readonly store: FakeStore;
-  clusterId = 'fake-cluster';
+  clusterId = CLUSTER_ID;
   nodes: readonly NodeDescription[];
   /** At first there is one group for each node, led by it, and the groups own equal runs of slots. */
   groups: readonly GroupDescription[];
