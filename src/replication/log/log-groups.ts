@@ -187,7 +187,6 @@ export class LogGroups implements ReplicationRuntime {
       replyKind: MESSAGE.forwardReplies,
       gate: new ForwardGate(),
       routes: new PeerRoutes(),
-      largeInProgress: new Set(),
     };
     this.replicaReads = new ReplicaReads(this);
   }

@@ -71,7 +71,6 @@ function shared(peers: PeerHub): RemoteRequestHost {
     replyKind: MESSAGE.forwardReplies,
     gate: new ForwardGate(),
     routes: new PeerRoutes(),
-    largeInProgress: new Set(),
   };
 }
 
@@ -158,6 +157,16 @@ describe('a forwarded request', () => {
     expect(arrive(300, large).isRepeat).toBe(false);
     // The session table deduplicates small requests, which take no space here.
     expect([arrive(302, 10), arrive(302, 10)].map(({ isRepeat }) => isRepeat)).toEqual([false, false]);
+  });
+
+  test('is recognized as a duplicate while it is a pending read, until it is answered', () => {
+    const host = shared(new Fixture().hub);
+    const read = encode({ ...REQUEST, definition: command('GET'), throughLog: false });
+    const arrive = (): RemoteRequest => new RemoteRequest(host, 'n2', 1, read);
+    const first = arrive();
+    expect([first.isRepeat, arrive().isRepeat]).toEqual([false, true]);
+    first.respond(null);
+    expect(arrive().isRepeat).toBe(false);
   });
 
   test('round-trips with the session of the client or of the sending process', () => {

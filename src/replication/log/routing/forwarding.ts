@@ -132,8 +132,6 @@ export interface RemoteRequestHost {
   readonly replyKind: MessageKind;
   readonly gate: ForwardGate;
   readonly routes: PeerRoutes;
-  /** Names of large requests that are not answered yet. */
-  readonly largeInProgress: Set<string>;
 }
 
 /** A request from a peer, which is held until it is answered or rejected. The reply is sent with the next frame. */
@@ -160,16 +158,15 @@ export class RemoteRequest implements PendingRequest {
   /** Whether the request would overtake its predecessor. */
   readonly isEarly: boolean;
   /**
-   * Whether a large request that is still in progress here has arrived again, because its sender cannot know how much a broken
-   * link has lost. The reply to the first copy is enough, and a second copy would need as much memory again.
+   * Whether a read or a large request that is still in progress here has arrived again, because its sender cannot know what was
+   * lost. The reply to the first copy is enough. A second copy would need as much memory again, or as much time while writes wait.
    */
   readonly isRepeat: boolean;
-  readonly #largeInProgress: Set<string>;
-  /** This request's key in `largeInProgress`; empty for a small request. */
-  readonly #inProgressKey: string;
+  /** This is undefined for a small request that takes the log. */
+  readonly #inProgress: Set<number> | undefined;
 
   constructor(host: RemoteRequestHost, from: NodeId, logNumber: number, body: Buffer) {
-    const { peers, replyKind, gate, routes, largeInProgress } = host;
+    const { peers, replyKind, gate, routes } = host;
     const reader = new ByteReader(body);
     this.#peers = peers;
     this.#replyKind = replyKind;
@@ -181,7 +178,7 @@ export class RemoteRequest implements PendingRequest {
     const acknowledgedBelow = reader.varint();
     const flags = reader.u8();
     this.#knowsRepeats = (flags & FLAG_KNOWS_REPEATS) !== 0;
-    const { session, expected } = routes.get(from, this.#boot, logNumber);
+    const { session, expected, inProgress } = routes.get(from, this.#boot, logNumber);
     this.#expected = expected;
     this.requestId =
       (flags & FLAG_OWN_SESSION) === 0
@@ -201,11 +198,9 @@ export class RemoteRequest implements PendingRequest {
     const args: Buffer[] = [];
     for (let i = 0; i < count; i++) args.push(reader.bytes());
     this.args = args;
-    const isLarge = body.length > LIMITS.maxFrameBytes;
-    this.#largeInProgress = largeInProgress;
-    this.#inProgressKey = isLarge ? `${this.#boot} ${logNumber} ${this.#sequence}` : '';
-    this.isRepeat = isLarge && largeInProgress.has(this.#inProgressKey);
-    if (isLarge) largeInProgress.add(this.#inProgressKey);
+    this.#inProgress = !this.throughLog || body.length > LIMITS.maxFrameBytes ? inProgress : undefined;
+    this.isRepeat = this.#inProgress?.has(this.#sequence) === true;
+    this.#inProgress?.add(this.#sequence);
     expected.noteArrived(this.#sequence, acknowledgedBelow);
     this.isEarly = predecessor !== 0 && !this.isRepeat && expected.has(predecessor);
     this.isAdmitted =
@@ -213,7 +208,7 @@ export class RemoteRequest implements PendingRequest {
   }
 
   respond(reply: Reply, position?: ReadPosition): void {
-    if (this.#inProgressKey !== '') this.#largeInProgress.delete(this.#inProgressKey);
+    this.#inProgress?.delete(this.#sequence);
     // A long reply to a read is not added to a full queue: if the queue dropped it, the read would be retried and the queue would
     // grow further. Short replies are always accepted.
     if (
@@ -260,7 +255,7 @@ export class RemoteRequest implements PendingRequest {
   }
 
   refuse(rejection: Rejection): void {
-    this.#largeInProgress.delete(this.#inProgressKey);
+    this.#inProgress?.delete(this.#sequence);
     // If a final rejection is lost, its write comes again too.
     if (rejection === 'moved' || this.definition.isWrite) this.#expected.noteRejected(this.#sequence);
     // Requests for other slots need not wait for a request whose slot has moved.

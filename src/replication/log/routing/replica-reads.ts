@@ -98,7 +98,6 @@ export class ReplicaReads {
       replyKind: MESSAGE.replicaReplies,
       gate: new ForwardGate(),
       routes: new PeerRoutes(),
-      largeInProgress: new Set(),
     };
   }
 

@@ -19,6 +19,8 @@ export function routeSession(boot: string, logNumber: number): string {
 interface PeerRoute {
   readonly session: string;
   readonly expected: ExpectedRequests;
+  /** The sequence numbers of the reads and large requests that are not answered yet. */
+  readonly inProgress: Set<number>;
 }
 
 export class PeerRoutes {
@@ -32,7 +34,11 @@ export class PeerRoutes {
     }
     let route = known.routes.get(logNumber);
     if (route === undefined) {
-      route = { session: routeSession(boot, logNumber), expected: new ExpectedRequests() };
+      route = {
+        session: routeSession(boot, logNumber),
+        expected: new ExpectedRequests(),
+        inProgress: new Set(),
+      };
       known.routes.set(logNumber, route);
     }
     return route;
