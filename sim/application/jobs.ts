@@ -86,12 +86,15 @@ export class JobApplication implements Application {
     const queue = declareQueue(instance, true);
     const [worker, model] = this.#startWorker(instance, queue);
     await queue.delete(PARKED.id);
-    const untilMs = this.#world.nowMs + DRAINED_WITHIN_MS;
+    const beganMs = this.#world.nowMs;
+    let untilMs: number | undefined;
     for (;;) {
       await this.#retryDead(instance, queue);
       const left = await collectValues(bucket.entries({ prefix: 'queue:work:job:' }));
       const counts = left.length === 0 ? Object.values(await queue.counts()) : [];
       if (left.length === 0 && counts.every((count) => count === 0)) break;
+      // Jobs that crashes have interrupted run one at a time, and the workload does not bound their number.
+      untilMs ??= beganMs + DRAINED_WITHIN_MS + left.length * LONG_JOB_MS;
       if (this.#world.nowMs > untilMs)
         return instance.require(false, 'job progress', `the queue keeps ${left.join()} ${counts.join()}`);
       await instance.sleep(300);
