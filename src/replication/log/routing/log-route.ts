@@ -389,7 +389,8 @@ export class LogRoute {
     // A leader that is transferring leadership accepts no requests for a while, and resending a large one at once would fill the
     // link.
     const nowMs = this.#host.env.clock.monotonicMs();
-    routed.retryAtMs = nowMs + (nowMs - routed.sentAtMs);
+    const stalledMs = this.#deadlines.measureStalls(nowMs) - routed.stalledBeforeSendMs;
+    routed.retryAtMs = nowMs + Math.max(0, nowMs - stalledMs - routed.sentAtMs);
   }
 
   #unsend(routed: RoutedRequest): void {

@@ -4,6 +4,7 @@
  * Invariants:
  * - the timeout of a request begins again whenever the log answers an earlier one, so a queue that moves fails no request;
  * - a stall of this node counts for no timeout and no resend, because the replies may be waiting in its sockets;
+ * - a stall that is also this node's work delays a resend only once, so a node that keeps working still sends a lost request again;
  * - every other extension is bounded, so every request ends.
  */
 import { LIMITS } from '../../../base/limits.js';
@@ -32,8 +33,8 @@ export class RouteDeadlines {
   readonly #host: LocalGroups['host'];
   /** When a leader was last known. */
   #ledAtMs = Number.NEGATIVE_INFINITY;
-  /** For how long the leader has been busy since the window advanced at this time. */
-  #busy = { advancedAtMs: 0, forMs: 0 };
+  /** For how long the leader has been busy since the window advanced at this time, and for how much of that this node was stalled. */
+  #busy = { advancedAtMs: 0, forMs: 0, stalledMs: 0 };
   /** The node's total of stalled time at the last tick, and when the window last advanced. */
   #stalledBeforeTickMs = 0;
   #stalledBeforeAdvanceMs = 0;
@@ -48,30 +49,32 @@ export class RouteDeadlines {
 
   tick(nowMs: number, hasLeader: boolean): void {
     if (hasLeader) this.#ledAtMs = nowMs;
-    if (this.#window.advancedAtMs === this.tickedAtMs)
-      this.#stalledBeforeAdvanceMs = this.#stalledBeforeTickMs;
+    const stalledBeforeMs = this.#stalledBeforeTickMs;
+    if (this.#window.advancedAtMs === this.tickedAtMs) this.#stalledBeforeAdvanceMs = stalledBeforeMs;
     this.#stalledBeforeTickMs = this.measureStalls(nowMs);
     if (this.#window.length > 0) {
       const { busy, leaders, self } = this.#host;
       // A route's leader outlasts the contact with it, and no work explains the wait for a log without a leader.
       const leader = leaders.of(this.#logNumber);
       if (leader !== undefined && (busy.delaysRequests(leader, nowMs) || busy.delaysRequests(self, nowMs)))
-        this.#postpone(nowMs);
+        this.#postpone(nowMs, stalledBeforeMs);
       this.#reportAbandoned(nowMs);
     }
     this.tickedAtMs = nowMs;
   }
 
-  /** Extends deadlines and resend timers by the time since the last tick. */
-  #postpone(nowMs: number): void {
+  /** Extends deadlines and resend timers by the time since the last tick. `isResendDue` already subtracts the stalls in that time. */
+  #postpone(nowMs: number, stalledBeforeMs: number): void {
     const { advancedAtMs } = this.#window;
     const forMs = this.#waitingSinceMs - advancedAtMs + nowMs - this.tickedAtMs;
-    this.#busy = { advancedAtMs, forMs: Math.min(MAX_POSTPONED_MS, forMs) };
+    const stalledMs = this.#stalledWhileBusyMs + this.#stalledBeforeTickMs - stalledBeforeMs;
+    this.#busy = { advancedAtMs, forMs: Math.min(MAX_POSTPONED_MS, forMs), stalledMs };
     for (const routed of this.#window) {
       const sinceMs = Math.max(this.tickedAtMs, routed.sentAtMs);
       const delayMs = Math.min(nowMs - sinceMs, MAX_POSTPONED_MS - routed.postponedMs);
       routed.postponedMs += delayMs;
-      if (!this.#mayBeRejected(routed)) routed.sentAtMs += delayMs;
+      const stallMs = this.#stalledBeforeTickMs - Math.max(stalledBeforeMs, routed.stalledBeforeSendMs);
+      if (!this.#mayBeRejected(routed)) routed.sentAtMs += Math.max(0, delayMs - stallMs);
     }
   }
 
@@ -94,6 +97,10 @@ export class RouteDeadlines {
   get #waitingSinceMs(): number {
     const { advancedAtMs } = this.#window;
     return advancedAtMs + (advancedAtMs === this.#busy.advancedAtMs ? this.#busy.forMs : 0);
+  }
+
+  get #stalledWhileBusyMs(): number {
+    return this.#window.advancedAtMs === this.#busy.advancedAtMs ? this.#busy.stalledMs : 0;
   }
 
   computeQueueDeadline({ minDeadlineMs }: RoutedRequest): number {
@@ -142,9 +149,10 @@ export class RouteDeadlines {
     const stalledMs = this.#measureStallsSince(routed.stalledBeforeSendMs, nowMs);
     // The window stands still while its first write waits for later reads. Copies of those would keep the leader busy again.
     const previousAtMs = this.#window.find(routed.sequence - 1)?.answeredAtMs ?? 0;
+    const stillSinceMs = Math.max(this.#window.advancedAtMs, this.#waitingSinceMs - this.#stalledWhileBusyMs);
     const sinceMs = this.#mayBeRejected(routed)
       ? routed.sentAtMs
-      : Math.max(routed.sentAtMs, this.#waitingSinceMs, previousAtMs);
+      : Math.max(routed.sentAtMs, stillSinceMs, previousAtMs);
     const waitedMs = nowMs - stalledMs - sinceMs;
     // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
     return waitedMs >= RESEND_MS + Math.max(this.#window.transferMs, routed.transferMs);

@@ -40,6 +40,56 @@ describe('a busy node', () => {
     expect(60_000 + routes.measureWait(replies)).toBe(TIMEOUT_MS + 2 * LIMITS.maxScriptTimeoutMs);
   });
 
+  test.each([
+    ['n1', false],
+    ['n2', false],
+    ['n1', true],
+  ])(
+    '%s delays a resend only once by a stall of this node, with a reply to an earlier request: %s',
+    (node, hasEarlierReply) => {
+      const routes = new ScriptedRoutes();
+      for (const value of hasEarlierReply ? [1, 2] : [1]) routes.submit(`set a ${value}`);
+      routes.tick(0);
+      if (hasEarlierReply) routes.route.replied('n2', 1, undefined, OK);
+      routes.takeLines();
+      const copies = Array.from({ length: 4 }, () => {
+        routes.busyNodes.add(node);
+        routes.stall(1000);
+        routes.busyNodes.clear();
+        routes.tick(500);
+        return routes.takeLines().length;
+      });
+      expect(copies).toEqual([0, 0, 0, 1]);
+    },
+  );
+
+  test('causes no early resend after a stall that outlasts the bound', () => {
+    const routes = new ScriptedRoutes();
+    for (const value of [1, 2]) routes.submit(`set a ${value}`);
+    routes.tick(1500);
+    routes.route.replied('n2', 1, undefined, OK);
+    routes.takeLines();
+    routes.busyNodes.add('n1');
+    routes.stall(2 * LIMITS.maxScriptTimeoutMs + 5000);
+    routes.busyNodes.clear();
+    routes.tick(1500);
+    expect(routes.takeLines()).toEqual([]);
+  });
+
+  test('does not make a rejected large request back off for as long as its stall', () => {
+    onTestFinished(changeLimits({ maxFrameBytes: 100 }));
+    const routes = new ScriptedRoutes();
+    routes.submit(`set a ${'v'.repeat(200)}`);
+    routes.tick(0);
+    routes.takeLines();
+    routes.busyNodes.add('n1');
+    routes.stall(20_000);
+    routes.busyNodes.clear();
+    routes.route.replied('n2', 1, 'not-leader', null);
+    routes.tick(100);
+    expect(routes.takeLines()).toHaveLength(1);
+  });
+
   test('extends no wait for a group without a leader', () => {
     const routes = new ScriptedRoutes(null);
     routes.busyNodes.add('n1');
