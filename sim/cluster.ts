@@ -26,6 +26,7 @@ import type { SeededRandom } from './env/random.js';
 import type { ScheduledEvent, Scheduler } from './env/scheduler.js';
 import { NodeStorage } from './env/storage.js';
 import { CleanStops } from './faults/clean-stops.js';
+import { awaitsAbsentCopy } from './faults/last-copies.js';
 import { MisplacedDisk } from './faults/misplaced-disk.js';
 import { Power } from './faults/power.js';
 import { rollsLogBack, takesOnlyUnsynced, withLostSegments, withRottenEntries } from './faults/rotten-log.js';
@@ -419,7 +420,20 @@ export class SimulatedCluster implements ClusterGateway {
     if (this.#swarm.topology === 'static') this.#admitIfWaiting(node);
   }
 
-  /** The disk is gone for good, so the operator accepts the loss where a shard cannot do without that: with `acks: 0`. */
+  /** Called when the faults have healed. A group waits for the directory that may have had the only current copy of a damaged slot. */
+  giveUpLostCopies(): void {
+    if (this.#swarm.topology !== 'managed') return;
+    for (const node of this.nodes) if (node.wiped) this.#admitIfWaiting(node);
+  }
+
+  get #hasLostCurrentCopy(): boolean {
+    const nodes = this.nodes.filter(({ retired }) => !retired);
+    return (
+      nodes.every(({ state }) => state === 'running') && nodes.some((node) => awaitsAbsentCopy(this, node))
+    );
+  }
+
+  /** The disk is gone for good, so the operator accepts the loss where a group cannot do without that, as a shard with `acks: 0`. */
   #admitIfWaiting(node: ClusterNode): void {
     this.later(ADMISSION_POLL_MS, () => {
       if (node.retired || node.server?.status.map() !== undefined) return;
@@ -428,7 +442,9 @@ export class SimulatedCluster implements ClusterGateway {
           state === 'running' && server?.status.renewals.getWaitReason(node.id) !== undefined,
       )?.server;
       // A command that fails is repeated at the next poll.
-      if (member?.status.map()?.buckets.some(({ primary }) => primary?.acks === 0) === true)
+      const hasOneCopy = member?.status.map()?.buckets.some(({ primary }) => primary?.acks === 0) === true;
+      const isNeeded = (this.#swarm.topology === 'static' && hasOneCopy) || this.#hasLostCurrentCopy;
+      if (member !== undefined && isNeeded)
         this.within(member.id, () => void member.admin.nodes.admit(node.id, true).catch(() => {}));
       this.#admitIfWaiting(node);
     });

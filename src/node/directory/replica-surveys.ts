@@ -69,6 +69,9 @@ export class ReplicaSurveys implements ReplicaSurveyor {
     return [...logs.replicas()].map((replica) => {
       const { logNumber: log, member, group, failed, stateMissing } = replica;
       const { voters, outgoing } = replica.status().configuration;
+      const slots = logs.data(log)?.slots;
+      // The directory that is away may have the only copy of a slot or record that no connected member can send.
+      const isIntact = slots?.isComplete === true && slots.awaitedCount === 0 && !slots.recordRepair.isBusy;
       return {
         log,
         member,
@@ -76,7 +79,7 @@ export class ReplicaSurveys implements ReplicaSurveyor {
         outgoing,
         isLeader: replica.leading,
         isConfirmed: outcomes.get(log) === true,
-        hasData: !failed && !stateMissing && (group === 0 || logs.data(log)?.slots.awaitedCount === 0),
+        hasData: !failed && !stateMissing && (group === 0 || isIntact),
         isInDoubt: replica.mayLackEntries,
       };
     });

@@ -9,7 +9,7 @@ export function describeShortage(node: NodeId, groups: readonly GroupDescription
   const names = groups.map(({ id, name }) => name ?? `group ${id}`).join(' and ');
   const shortage = groups.some(hasManualFailover)
     ? `its former one may have the only copy of writes to ${names}`
-    : `${names} ${groups.length === 1 ? 'has' : 'have'} no working majority without it`;
+    : `${names} ${groups.length === 1 ? 'lacks' : 'lack'} a working majority or some keys without it`;
   return `${node} has an empty data directory, and ${shortage}`;
 }
 
@@ -22,7 +22,7 @@ function describeLastResort(node: NodeId, groups: readonly GroupDescription[]): 
   if (groups.some(({ id }) => id === 0)) return RECOVER_ADVICE;
   const admission = `if that directory is lost, accept the loss with \`quoin cluster admit ${node} --accept-loss\``;
   if (!groups.every(hasManualFailover))
-    return `${admission}, which brings no majority back (docs/operate/disaster-recovery.md)`;
+    return `${admission}, which brings no majority back, nor keys that only it had (docs/operate/disaster-recovery.md)`;
   const shard = groups.find(({ members }) => members.length > 1);
   return shard === undefined
     ? admission

@@ -19,6 +19,7 @@ export interface ReplicaView<Machine = unknown> {
   readonly isReady: boolean;
   readonly hasOldState: boolean;
   readonly hasFormerRecords: boolean;
+  readonly hasNoRecords: boolean;
   readonly keepsLastCopy: boolean;
   readonly appliedIndex: number;
   readonly leading: boolean;

@@ -279,6 +279,11 @@ export abstract class Replica<Read>
     return keptCopy?.isLossAccepted === false ? keptCopy.advice : undefined;
   }
 
+  /** Whether this member has neither a state nor records of an earlier one, and receives none now. */
+  get hasNoRecords(): boolean {
+    return this.state.current.name === 'missing' && !this.state.hasFormerRecords;
+  }
+
   /** Whether this member stays behind with a whole state, because it cannot set that aside (`set-aside/last-copy.ts`). */
   get keepsLastCopy(): boolean {
     return this.#receiver.keptCopy !== undefined && this.state.rules.checkpoint === 'whole';

@@ -55,6 +55,10 @@ export class SlotView implements SlotReplica<TransferMachine & MigrationMachine>
     return this.#replica.hasFormerRecords;
   }
 
+  get hasNoRecords(): boolean {
+    return this.#replica.hasNoRecords;
+  }
+
   get keepsLastCopy(): boolean {
     return this.#replica.keepsLastCopy;
   }

@@ -30,6 +30,8 @@ type RepairReplica = Pick<
   | 'isReady'
   | 'hasFormerRecords'
   | 'hasUniqueEntries'
+  | 'leadsSlots'
+  | 'hasLogUpTo'
   | 'readPayload'
   | 'otherMembers'
   | 'votersWithData'
@@ -176,7 +178,7 @@ export class RecordRepair implements DamageStatistics {
 
   #copySlots(records: readonly DamagedRecord[]): void {
     const slots = new Set<number>();
-    for (const damaged of records) if (!this.#isDamagedElsewhere(damaged)) this.#addSlots(damaged, slots);
+    for (const damaged of records) if (!this.#waitsForMember(damaged)) this.#addSlots(damaged, slots);
     if (slots.size > 0) this.#fetcher.repair(slots, true);
   }
 
@@ -231,8 +233,19 @@ export class RecordRepair implements DamageStatistics {
     );
   }
 
-  #isDamagedElsewhere(damaged: DamagedRecord): boolean {
-    return [...(this.#rejections.get(toRecordKey(damaged))?.values() ?? [])].includes(true);
+  /**
+   * Returns whether the record is damaged on another member too, and a third one may yet supply it. The rest of the slot serves
+   * meanwhile. A member that has caught up and still does not know the record lacks the slot, so only the leader's salvage can help.
+   */
+  #waitsForMember(damaged: DamagedRecord): boolean {
+    const replica = this.#replica;
+    const rejections = this.#rejections.get(toRecordKey(damaged));
+    if (rejections === undefined || ![...rejections.values()].includes(true)) return false;
+    const cannotHelp = (node: NodeId): boolean =>
+      rejections.has(node) &&
+      replica.host.peers.connected(node) &&
+      replica.hasLogUpTo(node, replica.appliedIndex);
+    return !replica.leadsSlots || !replica.otherMembers().every(cannotHelp);
   }
 
   #noteRejection(from: NodeId, damaged: DamagedRecord, isDamagedThere: boolean): void {

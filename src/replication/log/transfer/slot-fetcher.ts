@@ -95,6 +95,8 @@ export class SlotFetcher implements SlotTarget {
   /** Members that had none of the needed slots, and how many slots were needed then. */
   readonly #refusedBy = new Set<NodeId>();
   #refusedSlots = 0;
+  /** The other members when slots were last missing. */
+  #knownMembers = '';
   readonly #salvager: SlotSalvager;
   readonly #erased: ErasedSlots;
   #timeoutMs = FIRST_TIMEOUT_MS;
@@ -221,6 +223,7 @@ export class SlotFetcher implements SlotTarget {
     const size = this.#wantedCount;
     if (size > this.#refusedSlots) this.#refusedBy.clear();
     this.#refusedSlots = size;
+    if (this.#snapshot === undefined && size > 0) this.#followMembers();
     if (!this.#wantsSalvage) this.#salvager.clear();
     if (size === 0 || !isReady) this.#salvager.needsOtherLeader = false;
     if (this.#snapshot === undefined) {
@@ -236,6 +239,15 @@ export class SlotFetcher implements SlotTarget {
     this.#summaries.advance();
     if (this.#snapshot === undefined) this.#catchUp();
     this.#poll(nowMs);
+  }
+
+  /** After a change of members all are asked again, since one may have got a slot from the member that is gone. A salvage begins anew. */
+  #followMembers(): void {
+    const { memberIds } = this.#replica.host;
+    const members = this.#replica.otherMembers().map((node) => memberIds.getMemberId(node));
+    const known = members.sort().join();
+    if (known !== this.#knownMembers) this.#refusedBy.clear();
+    this.#knownMembers = known;
   }
 
   /** Ends a transfer that is complete or silent, and asks the next member when it is time. */

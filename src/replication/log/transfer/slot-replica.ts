@@ -15,6 +15,8 @@ export interface SlotReplica<Machine = TransferMachine> {
   readonly hasOldState: boolean;
   /** Whether there are records of an earlier state, which another one will replace. */
   readonly hasFormerRecords: boolean;
+  /** Whether the replica is empty, and receives no snapshot now. */
+  readonly hasNoRecords: boolean;
   /** Whether the replica stays behind with a whole state that it cannot set aside. */
   readonly keepsLastCopy: boolean;
   /** Tells a leader whether a slot must stay for a member that is behind (`../set-aside/older-copies.ts`). */

@@ -25,6 +25,7 @@ type ServerReplica = Pick<
   | 'hasOldState'
   | 'hasApplied'
   | 'getTerm'
+  | 'hasNoRecords'
   | 'keepsLastCopy'
 >;
 
@@ -57,8 +58,10 @@ export class SlotServer {
     this.#latest.set(purpose, name);
     const unchangedIndex = movement === undefined ? this.#findUnchangedIndex(request) : undefined;
     const isNewEnough = isReady && (movement !== undefined || appliedIndex >= request.since);
-    // The leader salvages a slot only when every member has responded, and this one may not catch up for a long time.
-    if (request.wantsSalvage && !isNewEnough && this.#replica.keepsLastCopy) {
+    // The leader salvages a slot only when every member has responded, and this one may not catch up for a long time. A new
+    // member gets its state only after the salvage.
+    const { keepsLastCopy, hasNoRecords } = this.#replica;
+    if (request.wantsSalvage && !isNewEnough && (keepsLastCopy || hasNoRecords)) {
       this.#senders.set(name, new SlotSender(this.#replica, from, request, NO_USABLE_STATE));
       return;
     }

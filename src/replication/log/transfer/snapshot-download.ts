@@ -50,8 +50,8 @@ export interface SnapshotTarget {
 export interface SnapshotDownloadOptions {
   readonly from: NodeId;
   readonly snapshot: SnapshotMetadata;
-  /** The other members with data, according to the snapshot. */
-  readonly members: readonly NodeId[];
+  /** Returns the other members with data, according to the snapshot. */
+  readonly listMembers: () => readonly NodeId[];
   /** Returns the members in the cluster map, from which an operator can remove one that never returns. */
   readonly listMapMembers: () => readonly NodeId[];
   readonly keepsState: boolean;
@@ -98,7 +98,7 @@ export class SnapshotDownload {
     this.#frozenHere = new Set(frozen.map(({ slot }) => slot));
     this.#slots = new SnapshotSlots({
       from,
-      members: [...new Set([...options.members, from])],
+      listMembers: options.listMembers,
       baseIndex: snapshot.baseIndex,
       wanted,
       mayStore: () => this.#spool?.isBehind !== true,

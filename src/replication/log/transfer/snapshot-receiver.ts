@@ -211,9 +211,9 @@ export class SnapshotReceiver {
     if (keepsState) state.beginSpooling(incoming);
     else state.overwrite(incoming);
     if (target === undefined) replaceState(snapshot.metadata);
-    const members = listOtherMembers(snapshot.configuration);
+    const listMembers = (): readonly NodeId[] => listOtherMembers(snapshot.configuration);
     incoming.download =
-      target && new SnapshotDownload(target, { ...this.#options, from, snapshot, members, keepsState });
+      target && new SnapshotDownload(target, { ...this.#options, from, snapshot, listMembers, keepsState });
   }
 
   /** Returns false if the snapshot cannot be decided now. */

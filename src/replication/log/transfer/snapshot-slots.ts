@@ -12,8 +12,8 @@ import type { SlotChange } from './snapshot-records.js';
 export interface SnapshotSlotsOptions {
   /** The member that sent the snapshot metadata. */
   readonly from: NodeId;
-  /** The members with data according to the metadata. */
-  readonly members: readonly NodeId[];
+  /** Returns the other members with data according to the metadata, without those whose directories have been given up since. */
+  readonly listMembers: () => readonly NodeId[];
   readonly baseIndex: number;
   readonly wanted: readonly WantedSlot[];
   readonly mayStore: () => boolean;
@@ -22,7 +22,6 @@ export interface SnapshotSlotsOptions {
 
 export class SnapshotSlots implements SlotTarget {
   readonly from: NodeId;
-  readonly members: readonly NodeId[];
   readonly baseIndex: number;
   readonly #options: SnapshotSlotsOptions;
   readonly #wanted: Map<number, WantedSlot>;
@@ -36,10 +35,14 @@ export class SnapshotSlots implements SlotTarget {
   constructor(options: SnapshotSlotsOptions) {
     this.#options = options;
     this.from = options.from;
-    this.members = options.members;
     this.baseIndex = options.baseIndex;
     this.#reflectsIndex = options.baseIndex;
     this.#wanted = new Map(options.wanted.map((wanted) => [wanted.slot, wanted]));
+  }
+
+  /** The members that may have the slots. A node that is admitted without its data has no replica, and would never respond. */
+  get members(): NodeId[] {
+    return [...new Set([...this.#options.listMembers(), this.from])];
   }
 
   get wanted(): ReadonlyMap<number, WantedSlot> {

@@ -1,9 +1,12 @@
 /** Slots with damage on every replica. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../../sim/limits.js';
+import { decode } from '../../../../src/base/encoding/codec.js';
 import { computeKeyHash, computeSlot } from '../../../../src/base/slots.js';
 import type { Engine } from '../../../../src/engine/types.js';
 import { MESSAGE } from '../../../../src/peers/frame.js';
+import { SLOT_REQUEST } from '../../../../src/replication/log/transfer/slot-transfer-codec.js';
+import { describeNode } from '../../../support/fakes/fake-node.js';
 import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
 import { bucketOf, bytes } from '../../../support/nodes/test-machine.js';
 
@@ -105,5 +108,23 @@ describe('a slot with damage on every replica', () => {
     expect(world.run('GET', '{slot}count')).toBe('7');
     for (const key of KEYS) expect(world.run('GET', key)).toBe(`value of ${key}`);
     world.agree();
+  });
+
+  test('is completed when the last member that has to send its records is given up', () => {
+    const world = filled('given up');
+    const silent = world.members.find((member) => member !== world.leader())!;
+    world.filter = ({ to, kind, body }) =>
+      to !== silent.id || kind !== MESSAGE.slotRequest || !decode(SLOT_REQUEST, body).wantsSalvage;
+    for (const [position, member] of world.members.entries()) loseKeys(member, [KEYS[position]!]);
+    world.until('all have noticed', () => world.members.every(lack));
+    world.pass(4000);
+    silent.crash();
+    world.pass(500);
+    expect(world.running.every(lack)).toBe(true);
+    world.memberIds.follow({
+      nodes: world.members.map(({ id }) => ({ ...describeNode(id), forgot: id === silent.id })),
+    });
+    world.until('the slot is whole', () => !world.running.some(lack));
+    for (const key of KEYS) expect(world.run('GET', key)).toBe(`value of ${key}`);
   });
 });

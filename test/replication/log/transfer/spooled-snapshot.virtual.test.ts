@@ -9,6 +9,7 @@ import { MENCIUS } from '../../../../src/replication/log/mencius-protocol.js';
 import { PRIMARY } from '../../../../src/replication/log/primary/primary-protocol.js';
 import { RAFT } from '../../../../src/replication/log/raft-protocol.js';
 import { variants } from '../../../support/effort.js';
+import { describeNode } from '../../../support/fakes/fake-node.js';
 import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
 import { bytes } from '../../../support/nodes/test-machine.js';
 
@@ -155,6 +156,19 @@ test('a snapshot that lacks a slot waits for the member that may have it', () =>
   expect(world.run('STRLEN', KEYS[0]!)).toBe(VALUE_BYTES);
   world.until('all are whole', () => world.members.every(({ replica }) => replica.shortfall === undefined));
   world.agree();
+});
+
+test('a snapshot that lacks a slot stops waiting for a member whose node is admitted without its data', () => {
+  const { world, leader, follower, third } = startBehind();
+  // An empty node takes connections, but has no replica that could respond.
+  world.filter = ({ to }) => to !== third.id;
+  leader.replica.slots.repair([computeSlot(bytes(KEYS[0]!))]);
+  world.pass(5000);
+  expect(follower.replica.isReady).toBe(false);
+  world.memberIds.follow({
+    nodes: world.members.map(({ id }) => ({ ...describeNode(id), forgot: id === third.id })),
+  });
+  expect(world.run('INCR', 'after')).toBe(1);
 });
 
 test('the repair of a large slot overwrites nothing before its last chunk has arrived', () => {
