@@ -165,7 +165,6 @@ class Run {
     });
     this.#faultMonitor = new FaultMonitor(this.#cluster);
     this.#copyCheckers = new CopyCheckers(this.#cluster, swarm, options.soughtChecker);
-    this.#availability = new Availability(this.#cluster, swarm);
     this.#timeRules = new TimeRules(this.#cluster, swarm);
     this.#applications = new Applications(
       { cluster: this.#cluster, scheduler: this.#scheduler, swarm, timeRules: this.#timeRules },
@@ -174,6 +173,7 @@ class Run {
     );
     this.#workloads = new Workloads(this.#cluster, swarm, this.#random, this.#timeRules, this.#applications);
     this.#injectors = new FaultInjectors(this.#cluster, swarm, this.#random, this.#workloads);
+    this.#availability = new Availability(this.#cluster, swarm, this.#injectors.longReads);
     this.#verification = new Verification({
       cluster: this.#cluster,
       swarm,

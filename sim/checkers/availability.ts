@@ -10,6 +10,7 @@ import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { CALM_NETWORK } from '../env/network-faults.js';
 import { awaitsAbsentCopy } from '../faults/last-copies.js';
+import type { LongReads } from '../faults/long-reads.js';
 import { patchMethod } from '../patch.js';
 import { probeKeys, selectKeys, sendProbe } from '../probes.js';
 import type { RunUntil } from '../scenario.js';
@@ -69,6 +70,7 @@ function addMapQuorum(
 
 export class Availability {
   readonly #cluster: SimulatedCluster;
+  readonly #longReads: Pick<LongReads, 'measureBacklogMs'>;
   readonly #recoveryMs: number;
   readonly #maxClockDriftMs: number;
   readonly #suspendsMachines: boolean;
@@ -83,7 +85,8 @@ export class Availability {
   #checkedAtMs = 0;
   #isHolding = false;
 
-  constructor(cluster: SimulatedCluster, swarm: Swarm) {
+  constructor(cluster: SimulatedCluster, swarm: Swarm, longReads: Pick<LongReads, 'measureBacklogMs'>) {
+    this.#longReads = longReads;
     this.#cluster = cluster;
     this.#maxClockDriftMs = swarm.quorum.maxClockDriftMs;
     this.#suspendsMachines = swarm.suspendsMachines;
@@ -305,8 +308,10 @@ export class Availability {
   #check(target: Target, quorums: readonly Quorum[], healthy: ReadonlySet<string>): void {
     const { nowMs } = this.#cluster;
     const { node, bucket, key, lastError } = target;
-    const waitedMs = nowMs - Math.max(target.excusedAtMs, target.servedAtMs);
-    if (waitedMs > this.#recoveryMs)
+    const sinceMs = Math.max(target.excusedAtMs, target.servedAtMs);
+    const waitedMs = nowMs - sinceMs;
+    // A burst can begin just before the first probe, and last for longer than the half of the time that is left.
+    if (waitedMs > this.#recoveryMs + this.#longReads.measureBacklogMs(sinceMs))
       throw new SimulationViolation(
         'availability',
         `${node.id} reaches a quorum of ${quorums.map(({ nodes }) => nodes.join(' ')).join(' and of ')}, and has not served ${bucket}/${key} for ${this.#recoveryMs} ms (${lastError}): ${this.#describeFaults(healthy)}`,

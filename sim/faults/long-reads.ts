@@ -57,6 +57,7 @@ export class LongReads {
   readonly #swarm: LongReadsSwarm;
   #isStopped = false;
   #hasBurstEnded = (): boolean => true;
+  #latest = { beganAtMs: Number.NEGATIVE_INFINITY, workMs: 0 };
 
   constructor(cluster: SimulatedCluster, random: SeededRandom, swarm: LongReadsSwarm) {
     this.#cluster = cluster;
@@ -77,6 +78,11 @@ export class LongReads {
     this.#isStopped = true;
   }
 
+  /** Returns the work of the latest burst, if that has begun since this time. Other requests queue behind it. */
+  measureBacklogMs(sinceMs: number): number {
+    return this.#latest.beganAtMs >= sinceMs ? this.#latest.workMs : 0;
+  }
+
   #strike(): void {
     if (this.#isStopped) return;
     const cluster = this.#cluster;
@@ -87,6 +93,7 @@ export class LongReads {
     // Bursts that wait for a paused node or for a leader would add up, and last far beyond the faults.
     if (server !== undefined && this.#hasBurstEnded()) {
       this.bursts++;
+      this.#latest = { beganAtMs: cluster.nowMs, workMs: totalMs };
       cluster.within(id, () => {
         const haveEnded = submitLongReads(server, readMs, totalMs);
         this.#hasBurstEnded = () => node.server !== server || haveEnded();
