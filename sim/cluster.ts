@@ -25,8 +25,8 @@ import type { SimulatedFabric } from './env/network.js';
 import type { SeededRandom } from './env/random.js';
 import type { ScheduledEvent, Scheduler } from './env/scheduler.js';
 import { NodeStorage } from './env/storage.js';
+import { Admissions } from './faults/admissions.js';
 import { CleanStops } from './faults/clean-stops.js';
-import { awaitsAbsentCopy } from './faults/last-copies.js';
 import { MisplacedDisk } from './faults/misplaced-disk.js';
 import { Power } from './faults/power.js';
 import { rollsLogBack, takesOnlyUnsynced, withLostSegments, withRottenEntries } from './faults/rotten-log.js';
@@ -40,7 +40,6 @@ import type { Swarm } from './swarm.js';
 
 /** Time after which the last messages of a node have arrived. Its disk is not exchanged before. */
 const MISPLACING_MS = 5_000;
-const ADMISSION_POLL_MS = 500;
 
 /** A disk that was replaced by an empty one, or lost together with its machine. */
 export interface LostDisk {
@@ -83,6 +82,7 @@ export class SimulatedCluster implements ClusterGateway {
   readonly gateway: Gateway;
   readonly supervisor: Supervisor;
   readonly power: Power;
+  readonly admissions: Admissions;
   readonly blackouts: BlackoutLedger;
   readonly stops: CleanStops;
   readonly faults = new FaultLog(this);
@@ -115,6 +115,7 @@ export class SimulatedCluster implements ClusterGateway {
       this.#shards = (swarm.preset === '' ? listShards : listPresetShards)(options.nodes);
     for (let index = 0; index < options.nodes; index++) this.#nodes.push(this.#createNode(index));
     this.power = new Power(swarm, this);
+    this.admissions = new Admissions(this, swarm.topology === 'static');
     this.blackouts = new BlackoutLedger(this);
     this.stops = new CleanStops(this, swarm);
     this.gateway = new Gateway(this, scheduler, swarm);
@@ -397,6 +398,7 @@ export class SimulatedCluster implements ClusterGateway {
 
   #end(node: ClusterNode, mode: CrashMode): void {
     this.faults.record('crash', node.id);
+    this.admissions.noteEnd(node);
     node.machine.kill(mode);
     node.storage.crash(mode);
     node.state = 'down';
@@ -417,37 +419,7 @@ export class SimulatedCluster implements ClusterGateway {
       ...(this.#swarm.ringChangesEveryMs > 0 && { heldAny: true }),
     });
     this.startLater(node, RESTART_MS);
-    if (this.#swarm.topology === 'static') this.#admitIfWaiting(node);
-  }
-
-  /** Called when the faults have healed. A group waits for the directory that may have had the only current copy of a damaged slot. */
-  giveUpLostCopies(): void {
-    if (this.#swarm.topology !== 'managed') return;
-    for (const node of this.nodes) if (node.wiped) this.#admitIfWaiting(node);
-  }
-
-  get #hasLostCurrentCopy(): boolean {
-    const nodes = this.nodes.filter(({ retired }) => !retired);
-    return (
-      nodes.every(({ state }) => state === 'running') && nodes.some((node) => awaitsAbsentCopy(this, node))
-    );
-  }
-
-  /** The disk is gone for good, so the operator accepts the loss where a group cannot do without that, as a shard with `acks: 0`. */
-  #admitIfWaiting(node: ClusterNode): void {
-    this.later(ADMISSION_POLL_MS, () => {
-      if (node.retired || node.server?.status.map() !== undefined) return;
-      const member = this.nodes.find(
-        ({ state, server }) =>
-          state === 'running' && server?.status.renewals.getWaitReason(node.id) !== undefined,
-      )?.server;
-      // A command that fails is repeated at the next poll.
-      const hasOneCopy = member?.status.map()?.buckets.some(({ primary }) => primary?.acks === 0) === true;
-      const isNeeded = (this.#swarm.topology === 'static' && hasOneCopy) || this.#hasLostCurrentCopy;
-      if (member !== undefined && isNeeded)
-        this.within(member.id, () => void member.admin.nodes.admit(node.id, true).catch(() => {}));
-      this.#admitIfWaiting(node);
-    });
+    this.admissions.noteWiped(node);
   }
 
   flipBit(node: ClusterNode): void {

@@ -359,7 +359,7 @@ class Run {
     }
     for (const node of nodes) node.awayUntilMs = 0;
     for (const node of nodes) if (node.state === 'down') this.#cluster.startLater(node, 100);
-    this.#cluster.giveUpLostCopies();
+    this.#cluster.admissions.noteHealed();
     await this.#injectors.ringMembers.awaitHealing((isDone, ms) => this.#until(isDone, ms), this.#timeoutMs);
     await this.#awaitReplacement();
     const { resharding } = this.#injectors;

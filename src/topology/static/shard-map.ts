@@ -11,7 +11,7 @@
  * - a map never loses information: its level, the list of its numbers of shards and each node's renewals only grow, and a slot that has
  *   arrived stays;
  * - so nodes that have exchanged their maps have the same one, in whatever order they did. A merged map gets a greater epoch than
- *   both, unless one of them already includes everything.
+ *   both, unless the later one already includes everything.
  */
 
 import type { UserDescription } from '../../access/user.js';
@@ -371,8 +371,8 @@ function newerNode(node: NodeDescription, other: NodeDescription | undefined): N
   const isBehind =
     renewals === otherRenewals ? node.incarnation < other.incarnation : renewals < otherRenewals;
   if (!isBehind) return node;
-  const { resp, http, grpc } = node;
-  return { ...other, resp, http, grpc };
+  const { resp, http, grpc, leaving } = node;
+  return { ...other, resp, http, grpc, ...(leaving === true ? { leaving } : {}) };
 }
 
 /** The content of a map without its epoch. */
@@ -398,10 +398,10 @@ function serializeContent({
 
 /**
  * The number of shards that two maps have in common. Between them the store may have shrunk and grown again, and the nodes of the
- * new shards are unrelated to earlier ones of the same name.
+ * new shards are unrelated to earlier ones of the same name. Shards that are still leaving count.
  */
 function countSharedShards(older: ClusterMap, newer: ClusterMap): number {
-  return Math.min(...getShardCounts(newer).slice(getShardCounts(older).length - 1));
+  return Math.min(...getShardCounts(newer).slice(getShardCounts(older).length - 1, -1), newer.groups.length);
 }
 
 /**
@@ -438,6 +438,14 @@ function listRenewedShards(map: ClusterMap, nodes: readonly NodeDescription[]): 
     .map(({ id }) => id);
 }
 
+function differInAdmissions(one: ClusterMap, other: ClusterMap): boolean {
+  return one.nodes.some(({ id, incarnation, renewals = 0 }) =>
+    other.nodes.some(
+      (node) => node.id === id && (node.incarnation !== incarnation || (node.renewals ?? 0) !== renewals),
+    ),
+  );
+}
+
 /** Merges two maps of one store. */
 export function mergedMap(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
   const ordered = order(mine, theirs);
@@ -469,5 +477,7 @@ export function mergedMap(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
   const content = serializeContent(both);
   const epochs = [mine, theirs].filter((map) => serializeContent(map) === content).map(({ epoch }) => epoch);
   const highest = Math.max(mine.epoch, theirs.epoch);
-  return { ...both, epoch: epochs.includes(highest) ? highest : highest + 1 };
+  // A node takes no map with the epoch of its own, even if that includes everything.
+  const isTie = mine.epoch === theirs.epoch && differInAdmissions(mine, theirs);
+  return { ...both, epoch: epochs.includes(highest) && !isTie ? highest : highest + 1 };
 }
