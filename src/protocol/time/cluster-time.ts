@@ -13,6 +13,7 @@
  *
  * Invariants:
  * - after a node has agreed with others its wall clock alone never moves its time;
+ * - the long delay of reports that have waited for a stalled node is not taken for a difference of clocks;
  * - a node that has just started does not count beside one that has agreed with others before, so that a restart with a wrong
  *   clock changes no time but its own;
  * - a node whose time has just changed waits for the rest of the cluster before it follows votes that mostly disagree;
@@ -20,6 +21,7 @@
  *   or both a peer and its own wall clock are ahead of it.
  */
 import type { NodeId } from '../log-core.js';
+import { ClockDifference } from './clock-difference.js';
 import { RecentMaximum } from './recent-maximum.js';
 
 /** Smaller differences are ignored: messages and event loops cause delays of this order. */
@@ -57,6 +59,7 @@ interface Peer {
   readonly measured: RecentMaximum;
   /** This node's monotonic time minus the peer's, less the transmission time, as measured by the peer; undefined: not measured yet. */
   measuredThereMs: number | undefined;
+  readonly difference: ClockDifference;
   offsetMs: number;
   voteMs: number;
   isAgreed: boolean;
@@ -175,14 +178,27 @@ export class ClusterTime {
     const { offsetMs, voteMs, isAgreed } = report;
     let peer = this.#peers.get(from);
     if (peer?.boot !== boot) {
-      const measured = new RecentMaximum();
-      peer = { boot, heardAtMs: 0, measured, measuredThereMs: undefined, offsetMs, voteMs, isAgreed };
+      const [measured, difference] = [new RecentMaximum(), new ClockDifference()];
+      peer = {
+        boot,
+        heardAtMs: 0,
+        measured,
+        difference,
+        measuredThereMs: undefined,
+        offsetMs,
+        voteMs,
+        isAgreed,
+      };
       this.#peers.set(from, peer);
     }
     peer.heardAtMs = monotonicMs;
     peer.measured.note(report.monotonicMs - monotonicMs, monotonicMs);
     if (report.measuredBoot === this.#boot) peer.measuredThereMs = report.measuredMs;
-    const aheadMs = computeClockOffset(peer);
+    const { measured, measuredThereMs, difference } = peer;
+    const aheadMs =
+      measuredThereMs === undefined
+        ? measured.value
+        : difference.estimate(measured.value, -measuredThereMs, monotonicMs);
     peer.offsetMs = offsetMs + aheadMs;
     peer.voteMs = voteMs + aheadMs;
     peer.isAgreed = isAgreed;
@@ -263,9 +279,4 @@ function ascending(left: number, right: number): number {
 
 function majoritySize(count: number): number {
   return Math.floor(count / 2) + 1;
-}
-
-/** A peer's monotonic time minus this node's. */
-function computeClockOffset({ measured, measuredThereMs }: Peer): number {
-  return measuredThereMs === undefined ? measured.value : (measured.value - measuredThereMs) / 2;
 }

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { decode, encode } from '../../../src/base/encoding/codec.js';
+import { ClockDifference } from '../../../src/protocol/time/clock-difference.js';
 import { ClusterTime, type TimeReport } from '../../../src/protocol/time/cluster-time.js';
 import { timeReport } from '../../../src/protocol/time/codec.js';
 import { RecentMaximum } from '../../../src/protocol/time/recent-maximum.js';
@@ -99,6 +100,21 @@ class TimeNet {
 }
 
 describe('cluster time', () => {
+  test.each([12_000, 60_000])(
+    'does not move when a node reads the reports of a stall of %i ms',
+    (stallMs) => {
+      const net = new TimeNet([0, 0, 0]);
+      net.exchange(12);
+      const [stalled, sender] = net.machines as [Machine, Machine];
+      const waiting = sender.time.reportTo(stalled.id, net.monotonicMs(sender));
+      net.nowMs += stallMs;
+      stalled.time.receive(sender.id, 'n2, life 1', waiting, net.monotonicMs(stalled));
+      net.report(0, 1);
+      net.report(0, 2);
+      expect(Math.max(...net.aheadMs().map(Math.abs))).toBeLessThan(50);
+    },
+  );
+
   test.each([
     ['one clock is an hour ahead', [0, HOUR_MS, 0], 0],
     ['one clock is an hour behind', [-HOUR_MS, 0, 0], 0],
@@ -278,4 +294,16 @@ test('the greatest sample counts for one to two spans', () => {
     return maximum.value;
   });
   expect(values).toEqual([5, 9, 9, 9, 9, 2, 0]);
+});
+
+test.each([
+  ['has always been slow', 400, 1],
+  ['has become slow', 1, 10],
+])('the difference of two clocks follows their drift on a link that %s', (_, firstDelayMs, seconds) => {
+  const difference = new ClockDifference();
+  difference.estimate(-firstDelayMs, firstDelayMs, 0);
+  const estimates = Array.from({ length: seconds }, (_, second) =>
+    difference.estimate(-300, 500, 1000 * (second + 1)),
+  );
+  expect(estimates.at(-1)).toBe(100);
 });
