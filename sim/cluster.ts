@@ -25,7 +25,6 @@ import type { SimulatedFabric } from './env/network.js';
 import type { SeededRandom } from './env/random.js';
 import type { ScheduledEvent, Scheduler } from './env/scheduler.js';
 import { NodeStorage } from './env/storage.js';
-import { Admissions } from './faults/admissions.js';
 import { CleanStops } from './faults/clean-stops.js';
 import { MisplacedDisk } from './faults/misplaced-disk.js';
 import { Power } from './faults/power.js';
@@ -35,6 +34,7 @@ import { CLIENT_LATENCY_MS, Gateway } from './gateway.js';
 import { eventualReplicas, startNode } from './node.js';
 import { ReplicaMonitor } from './replica-monitor.js';
 import { listShards } from './shards.js';
+import { Admissions } from './slips/admissions.js';
 import { type ClusterCounters, RESTART_MS, Supervisor } from './supervisor.js';
 import type { Swarm } from './swarm.js';
 

@@ -34,7 +34,7 @@ import { CALM_NETWORK } from './env/network-faults.js';
 import { SeededRandom } from './env/random.js';
 import { Scheduler } from './env/scheduler.js';
 import { FaultInjectors } from './faults/injectors.js';
-import { maySpareNode } from './faults/last-copies.js';
+import { awaitsAbsentCopy, maySpareNode } from './faults/last-copies.js';
 import { LastingFaultTest, selectLastingFault } from './faults/lasting-fault.js';
 import { sendOversizedSnapshot } from './faults/oversized-snapshot.js';
 import { COMMON_LIMITS, changeLimits } from './limits.js';
@@ -163,6 +163,7 @@ class Run {
       swarm,
       checkers: this.#checkers,
     });
+    this.#cluster.admissions.awaitsAbsentCopy = (node) => awaitsAbsentCopy(this.#cluster, node);
     this.#faultMonitor = new FaultMonitor(this.#cluster);
     this.#copyCheckers = new CopyCheckers(this.#cluster, swarm, options.soughtChecker);
     this.#timeRules = new TimeRules(this.#cluster, swarm);

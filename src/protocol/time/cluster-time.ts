@@ -21,7 +21,7 @@
  *   or both a peer and its own wall clock are ahead of it.
  */
 import type { NodeId } from '../log-core.js';
-import { ClockDifference } from './clock-difference.js';
+import { ClockOffset } from './clock-offset.js';
 import { RecentMaximum } from './recent-maximum.js';
 
 /** Smaller differences are ignored: messages and event loops cause delays of this order. */
@@ -59,7 +59,7 @@ interface Peer {
   readonly measured: RecentMaximum;
   /** This node's monotonic time minus the peer's, less the transmission time, as measured by the peer; undefined: not measured yet. */
   measuredThereMs: number | undefined;
-  readonly difference: ClockDifference;
+  readonly difference: ClockOffset;
   offsetMs: number;
   voteMs: number;
   isAgreed: boolean;
@@ -178,7 +178,7 @@ export class ClusterTime {
     const { offsetMs, voteMs, isAgreed } = report;
     let peer = this.#peers.get(from);
     if (peer?.boot !== boot) {
-      const [measured, difference] = [new RecentMaximum(), new ClockDifference()];
+      const [measured, difference] = [new RecentMaximum(), new ClockOffset()];
       peer = {
         boot,
         heardAtMs: 0,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { decode, encode } from '../../../src/base/encoding/codec.js';
-import { ClockDifference } from '../../../src/protocol/time/clock-difference.js';
+import { ClockOffset } from '../../../src/protocol/time/clock-offset.js';
 import { ClusterTime, type TimeReport } from '../../../src/protocol/time/cluster-time.js';
 import { timeReport } from '../../../src/protocol/time/codec.js';
 import { RecentMaximum } from '../../../src/protocol/time/recent-maximum.js';
@@ -300,7 +300,7 @@ test.each([
   ['has always been slow', 400, 1],
   ['has become slow', 1, 10],
 ])('the difference of two clocks follows their drift on a link that %s', (_, firstDelayMs, seconds) => {
-  const difference = new ClockDifference();
+  const difference = new ClockOffset();
   difference.estimate(-firstDelayMs, firstDelayMs, 0);
   const estimates = Array.from({ length: seconds }, (_, second) =>
     difference.estimate(-300, 500, 1000 * (second + 1)),

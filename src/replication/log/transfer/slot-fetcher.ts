@@ -241,7 +241,7 @@ export class SlotFetcher implements SlotTarget {
     this.#poll(nowMs);
   }
 
-  /** After a change of members all are asked again, since one may have got a slot from the member that is gone. A salvage begins anew. */
+  /** After a change of members all are asked, since one may have got a slot from the member that is gone. A salvage begins again. */
   #followMembers(): void {
     const { memberIds } = this.#replica.host;
     const members = this.#replica.otherMembers().map((node) => memberIds.getMemberId(node));

@@ -10,7 +10,7 @@ const ADAPTATION_RATE = 0.05;
 /** A longer time between two reports is a stall or a partition, and says nothing about the link. */
 const REPORT_INTERVAL_MS = 1000;
 
-export class ClockDifference {
+export class ClockOffset {
   #estimateMs = 0;
   #usualRoundTripMs = Number.POSITIVE_INFINITY;
   #estimatedAtMs = Number.NEGATIVE_INFINITY;

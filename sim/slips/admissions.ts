@@ -1,21 +1,27 @@
 /** An operator who knows that a wiped disk is gone for good, and accepts the loss where a group cannot do without that. */
 import type { ClusterMap } from '../../src/cluster/map.js';
-import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
-import { awaitsAbsentCopy } from './last-copies.js';
 
 const POLL_MS = 500;
+
+interface Cluster {
+  readonly nodes: readonly ClusterNode[];
+  later(delayMs: number, callback: () => void): unknown;
+  within(id: string, callback: () => void): unknown;
+}
 
 function countRenewals(map: ClusterMap | undefined, { id }: ClusterNode): number {
   return map?.nodes.find((node) => node.id === id)?.renewals ?? 0;
 }
 
 export class Admissions {
-  readonly #cluster: SimulatedCluster;
+  /** Returns whether damage has taken a slot from the node, and no other running node has a current copy of it. */
+  awaitsAbsentCopy: (node: ClusterNode) => boolean = () => false;
+  readonly #cluster: Cluster;
   readonly #isStatic: boolean;
   readonly #lastMaps = new Map<ClusterNode, ClusterMap | undefined>();
 
-  constructor(cluster: SimulatedCluster, isStatic: boolean) {
+  constructor(cluster: Cluster, isStatic: boolean) {
     this.#cluster = cluster;
     this.#isStatic = isStatic;
   }
@@ -37,10 +43,9 @@ export class Admissions {
   }
 
   get #hasLostCurrentCopy(): boolean {
-    const cluster = this.#cluster;
-    const nodes = cluster.nodes.filter(({ retired }) => !retired);
+    const nodes = this.#cluster.nodes.filter(({ retired }) => !retired);
     return (
-      nodes.every(({ state }) => state === 'running') && nodes.some((node) => awaitsAbsentCopy(cluster, node))
+      nodes.every(({ state }) => state === 'running') && nodes.some((node) => this.awaitsAbsentCopy(node))
     );
   }
 

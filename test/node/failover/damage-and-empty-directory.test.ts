@@ -1,11 +1,11 @@
 /** A node starts with an empty directory, while its own directory has the only current and intact copy of a slot or record. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { changeLimits } from '../../sim/limits.js';
-import { patchHidden } from '../../sim/patch.js';
-import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
-import { MESSAGE } from '../../src/peers/frame.js';
-import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
+import { changeLimits } from '../../../sim/limits.js';
+import { patchHidden } from '../../../sim/patch.js';
+import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
+import { MESSAGE } from '../../../src/peers/frame.js';
+import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 
 const OPTIONS: StartOptions = {
   buckets: [SPREAD_BUCKET],
