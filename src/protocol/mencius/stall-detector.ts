@@ -1,7 +1,7 @@
 /**
  * Keeps the log moving: asks for missing values, and revokes the instances of members that are silent or hold up the others.
  *
- * The leader revokes a range of instances at a time, including some in advance, so that a lost member delays the log
+ * The leader revokes a range of instances at a time, including some in advance, so that such a member delays the log
  * only once. Other members do it when that takes too long. Revoking a member that is alive is safe: its proposals keep their
  * instances, or are proposed again.
  */
@@ -10,7 +10,7 @@ import type { InstanceRange } from './instance-range.js';
 import type { Instances } from './instances.js';
 import type { MemberLiveness } from './member-liveness.js';
 
-/** Number of rounds for which instances of a silent member are revoked in advance. */
+/** Number of rounds for which instances of a silent or blocking member are revoked in advance. */
 const ROUNDS_AHEAD = 32;
 /** The maximum number of instances requested at a time. */
 const MAX_REQUESTED_INSTANCES = 512;
@@ -37,6 +37,8 @@ export class StallDetector {
   /** The time since which the first undecided instance has not changed. */
   #stuckSinceMs: number;
   #requestAtMs = 0;
+  /** The last instance at which each member has held up the log for an election timeout, while it was far behind. */
+  readonly #blockedAt = new Map<NodeId, number>();
 
   constructor(host: StallDetectorHost, nowMs: number) {
     this.#host = host;
@@ -102,16 +104,32 @@ export class StallDetector {
     const { order } = instances();
     const stuckMs = nowMs - this.#stuckSinceMs;
     if (!order.members.includes(id) || !liveness.hearsMajority) return;
+    const isStuck = decided() < target && stuckMs >= electionTimeoutMs;
+    const blocker = isStuck ? order.getOwner(decided() + 1) : undefined;
+    if (blocker !== undefined && blocker !== id) this.#noteBlocker(blocker);
     if (!liveness.isLeader && stuckMs < 2 * electionTimeoutMs) return;
-    const awaited = order.getOwner(decided() + 1);
     for (const member of order.members) {
-      const isMissed = liveness.isMissed(member);
-      const isBlocking = decided() < target && member === awaited && stuckMs >= electionTimeoutMs;
-      if (!isMissed && !isBlocking) continue;
-      const ahead = isMissed ? ROUNDS_AHEAD * order.size : 0;
+      const isAbsent = liveness.isMissed(member) || this.#isBehind(member);
+      if (!isAbsent && member !== blocker) continue;
+      const ahead = isAbsent ? ROUNDS_AHEAD * order.size : 0;
       const range = this.#findUndecidedRange(member, Math.min(target + ahead, horizon()));
       if (range !== undefined && range.from <= target + ahead / 2) instances().revoke(range, nowMs);
     }
+  }
+
+  /** A member that is merely distant can hold up the log as long. It keeps its later instances, because it still uses them. */
+  #noteBlocker(member: NodeId): void {
+    const { instances, decided } = this.#host;
+    const lag = decided() - instances().getDoneIndex(member);
+    if (lag > ROUNDS_AHEAD * instances().order.size) this.#blockedAt.set(member, decided() + 1);
+  }
+
+  /**
+   * Returns whether the member has not passed the instance at which it held up the log. It may be heard from, but it would hold up
+   * its later instances too, for example while it waits for a snapshot. None of its proposals can be applied there before that.
+   */
+  #isBehind(member: NodeId): boolean {
+    return this.#host.instances().getDoneIndex(member) < (this.#blockedAt.get(member) ?? 0);
   }
 
   /** A member that may know the outcome of the first undecided instance. */

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CHANGE_DISTANCE } from '../../../src/protocol/mencius/configurations.js';
+import type { MenciusMessage } from '../../../src/protocol/mencius/types.js';
 import { variants } from '../../support/effort.js';
 import { CoreNetwork, ELECTION_TIMEOUT_MS } from './core-network.js';
 import { runSwarm } from './swarm.js';
@@ -30,6 +31,49 @@ describe('a log with Mencius', () => {
       network.write('n2', `later ${i}`);
       expect(network.nowMs - beforeMs).toBeLessThan(ELECTION_TIMEOUT_MS / 3);
     }
+  });
+
+  it.each([
+    ['receives nothing', () => false],
+    ['waits for a snapshot', ({ kind }: MenciusMessage) => kind === 'heartbeat'],
+  ])('waits only once for a member that sends heartbeats, but %s', (_, isReceived) => {
+    const network = new CoreNetwork();
+    network.write('n1', 'before');
+    network.filter = (from, to) => from !== 'n3' && to !== 'n3';
+    while (network.acknowledged < 2 * CHANGE_DISTANCE) network.write('n1', 'without it');
+    network.filter = (_from, to, message) => to !== 'n3' || isReceived(message);
+    const slowWrites = Array.from({ length: 200 }, (_, i) => {
+      const beforeMs = network.nowMs;
+      network.write(i % 2 === 0 ? 'n1' : 'n2', `later ${i}`);
+      return network.nowMs - beforeMs;
+    }).filter((durationMs) => durationMs > ELECTION_TIMEOUT_MS / 3);
+    expect(slowWrites).toHaveLength(1);
+
+    // Once the member has caught up, it uses its own instances again.
+    network.filter = () => true;
+    network.agree();
+    network.pass(ELECTION_TIMEOUT_MS);
+    let revocations = 0;
+    network.filter = (_from, _to, message) => {
+      if (message.kind !== 'heartbeat' && message.parts.some(({ kind }) => kind === 'prepare')) revocations++;
+      return true;
+    };
+    for (let i = 0; i < 100; i++) for (const id of network.ids) network.write(id, `${id} ${i}`);
+    expect(revocations).toBe(0);
+  });
+
+  it('revokes nothing in advance of members whose round trip exceeds the election timeout', () => {
+    const network = new CoreNetwork({ members: 5, latencyMs: () => 0.6 * ELECTION_TIMEOUT_MS });
+    network.pass(1000);
+    let count = 0;
+    const writeOn = (id: string): void => {
+      const again = (): void => network.later(5, () => writeOn(id));
+      if (!network.propose(id, `${id} ${count++}`, again)) again();
+    };
+    for (const id of network.ids) writeOn(id);
+    network.pass(40 * ELECTION_TIMEOUT_MS);
+    // Each member writes about once per round trip, of which there were 33.
+    expect(textsOf(network).length).toBeGreaterThan(20 * network.ids.length);
   });
 
   it('reports the end of the process of a leader that goes on leading in the same term', () => {
