@@ -2,7 +2,7 @@
  * Keeps the order of the requests that peers forward. When this node rejects a request (because it no longer leads, or does not
  * know the bucket yet), later ones may already be in transit. When they arrive this node may lead again, and if it accepted them
  * they would overtake the first. So every later request is rejected too, until the first one has been retried or is known to be
- * answered.
+ * answered or sent to another group.
  *
  * Invariant: among the requests of one process to one log, none is accepted while one with a lower sequence number still has to
  * be retried.
@@ -23,7 +23,7 @@ export class ForwardGate {
     { readonly boot: string; readonly logs: Map<number, RejectedSequences> }
   >();
 
-  /** Returns whether this request may be executed. All sequence numbers below `acknowledgedBelow` are answered. */
+  /** Returns whether this request may be executed. No sequence number below `acknowledgedBelow` will come again. */
   admits(
     from: NodeId,
     boot: string,

@@ -107,12 +107,15 @@ export class RequestSender {
       routed.predecessor === 0 || level.inUse < PREDECESSOR_LEVEL
         ? undefined
         : this.#window.skipFinishedPredecessors(routed);
+    // The leader must not wait for the retry of a request that has followed its slot, but its group must remember the outcome.
+    const { retiredBelow } = this.#window;
+    const isSessionImplied = routed.requestId === routed && retiredBelow === routed.acknowledgedBelow;
     const forwarded: ForwardedRequest = {
       sequence: routed.sequence,
-      acknowledgedBelow: routed.acknowledgedBelow,
+      acknowledgedBelow: retiredBelow,
       clientBehindMs: routed.clientBehindMs,
       throughLog: routed.throughLog,
-      session: routed.requestId === routed ? undefined : routed.requestId,
+      session: isSessionImplied ? undefined : routed.requestId,
       slotsTag: request.slotsTag,
       predecessor: predecessor?.sentTo === leader ? predecessor.sequence : 0,
       followedTerm:

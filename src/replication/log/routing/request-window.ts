@@ -16,6 +16,7 @@ export class RequestWindow {
   readonly #requests: RoutedRequest[] = [];
   #head = 0;
   #sizeBytes = 0;
+  #retiredBelow = 0;
 
   get length(): number {
     return this.#requests.length - this.#head;
@@ -31,6 +32,15 @@ export class RequestWindow {
   /** All lower sequence numbers are answered, and will never be sent again. */
   get acknowledgedBelow(): number {
     return this.nextSequence - this.length;
+  }
+
+  /** No lower sequence number will be sent on this route again: those requests are answered, or their slots have moved. */
+  get retiredBelow(): number {
+    let sequence = Math.max(this.#retiredBelow, this.acknowledgedBelow);
+    for (let routed = this.find(sequence); routed?.done === true || routed?.isHandedOver === true; )
+      routed = this.find(++sequence);
+    this.#retiredBelow = sequence;
+    return sequence;
   }
 
   /** The additional time that the requests get because of their size. */

@@ -5,6 +5,7 @@ import { LIMITS } from '../../../../src/base/limits.js';
 import { computeSlot } from '../../../../src/base/slots.js';
 import { quoinDeny } from '../../../../src/commands/internal/buckets/quoin-deny.js';
 import { OK, type Reply } from '../../../../src/keyspace/reply.js';
+import { ForwardGate } from '../../../../src/replication/log/routing/forward-gate.js';
 import type { ReadConsistency, SendVerdict } from '../../../../src/replication/request.js';
 import { CLIENT_SESSION, createRequest, ScriptedRoutes } from '../../../support/fakes/scripted-routes.js';
 import { bucketOf, bytes, command, TestMachine } from '../../../support/nodes/test-machine.js';
@@ -326,6 +327,27 @@ describe('a request whose slot migrates', () => {
       { to: 'n3', session: { sequence: 3, acknowledgedBelow: 2 } },
       { to: 'n3', session: CLIENT_SESSION },
     ]);
+  });
+
+  test('is not awaited by the leader that has rejected it, whose group still remembers its outcome', () => {
+    const routes = new ScriptedRoutes();
+    const gate = new ForwardGate();
+    routes.submit('set a 1');
+    gate.noteRejected('n1', 'boot', 1, 1);
+    routes.route.replied('n2', 1, 'not-leader', null);
+    const target = routes.moveSlot(SLOT_A);
+    routes.takeAttempts();
+    routes.submit('set b 1');
+    // The slot returns before the other group has answered.
+    routes.moved.clear();
+    target.followSlots();
+    const attempts = routes.takeAttempts();
+    expect(attempts).toMatchObject([
+      { line: 'set b 1', session: { sequence: 2, acknowledgedBelow: 1 } },
+      { line: 'set a 1', session: { sequence: 1, acknowledgedBelow: 1 } },
+    ]);
+    for (const { sequence, acknowledgedBelow } of attempts)
+      expect(gate.admits('n1', 'boot', 1, sequence!, acknowledgedBelow!)).toBe(true);
   });
 
   test('is left alone by its former route', () => {
