@@ -129,6 +129,16 @@ export class MigratedSlots {
     return movedOn;
   }
 
+  /**
+   * Returns whether a slot that should return still has its records from before it left. A fetch would overwrite them, although
+   * the group that has the slot now can lose it in a failover, until it has confirmed it.
+   */
+  keepsForSource(map: ClusterMap, { slot, from }: IncomingSlot): boolean {
+    const { table } = this.#options;
+    const isKept = table.slots.owns(slot) || table.isLeaving({ slot, move: table.getLatestMigration(slot) });
+    return isKept && mayLoseFreeze(map, from);
+  }
+
   /** Answers the leader of the source group. Returns the slots that are lost here, and those that some members may not have yet. */
   handleConfirmationRequest(
     map: ClusterMap,

@@ -276,7 +276,8 @@ export class SlotMigrator {
     // Slots that the previous log has imported go first, because requests are waiting for them. Members can fetch the others
     // meanwhile.
     const eligible = order.selectEligible(map, this.#group, this.#incoming);
-    this.#sendFetchOrder(this.#mayBegin(map, nowMs) ? [...new Set([...eligible, ...this.#incoming])] : []);
+    const next = this.#mayBegin(map, nowMs) ? [...new Set([...eligible, ...this.#incoming])] : [];
+    this.#sendFetchOrder(next.filter((incoming) => !this.#migrated.keepsForSource(map, incoming)));
   }
 
   #reportArrived(map: ClusterMap, arrived: readonly MigratingSlot[]): void {
