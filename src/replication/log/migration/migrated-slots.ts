@@ -139,6 +139,15 @@ export class MigratedSlots {
     return isKept && mayLoseFreeze(map, from);
   }
 
+  /** A leaving shard that was admitted without its data owns its slots without an import, and will never ask for their old keys. */
+  #hasGivenUp(map: ClusterMap, slot: number): boolean {
+    const { group, table } = this.#options;
+    const isOwn = map.groups[computeShard(slot, map.groups.length)]?.id === group;
+    return (
+      isOwn && isOfLeavingShard(map, slot) && table.slots.owns(slot) && table.getLatestMigration(slot) === 0
+    );
+  }
+
   /** Answers the leader of the source group. Returns the slots that are lost here, and those that some members may not have yet. */
   handleConfirmationRequest(
     map: ClusterMap,
@@ -149,8 +158,10 @@ export class MigratedSlots {
     const reader = new ByteReader(body);
     const source = reader.varint();
     const slots = readMigratingSlots(reader);
-    const kept = slots.filter(
-      (moved) => table.getLatestMigration(moved.slot) >= moved.move && isHeldByAll(moved),
+    const kept = slots.filter((moved) =>
+      table.getLatestMigration(moved.slot) >= moved.move
+        ? isHeldByAll(moved)
+        : this.#hasGivenUp(map, moved.slot),
     );
     if (kept.length > 0) {
       const writer = new ByteWriter(1024);
