@@ -33,14 +33,24 @@ function isIntact({ damage }: Cluster, { node, replica }: Copy, slot: number | u
   return slot === undefined ? missingSlots.size === 0 : slotTable.isHeld(slot) && !missingSlots.has(slot);
 }
 
+/** A member that is down or cut off does not know yet that a later primary lacks an entry which it has applied. */
+function isOverruled({ replica: { appliedIndex, groupLog } }: Copy, members: readonly Copy[]): boolean {
+  const term = groupLog.term(appliedIndex);
+  return members.some(({ replica: other }) => {
+    const lastIndex = other.groupLog.lastIndex();
+    return term > 0 && other.groupLog.term(Math.min(appliedIndex, lastIndex)) > term;
+  });
+}
+
 /** Returns the members of a log that can catch up without a snapshot. */
 function listCurrent(copies: readonly Copy[], logNumber: number): Copy[] {
   const members = copies.filter(({ replica }) => replica.logNumber === logNumber);
   const baseIndex = Math.max(...members.map(({ replica }) => replica.groupLog.firstIndex() - 1));
-  return members.filter(({ replica }) => {
+  return members.filter((copy) => {
+    const { replica } = copy;
     // A crash takes the entries that a member has received but not written.
     const lastingIndex = replica.isSynced ? replica.groupLog.lastIndex() : replica.appliedIndex;
-    return lastingIndex >= baseIndex && !replica.state.hasDiverged;
+    return lastingIndex >= baseIndex && !replica.state.hasDiverged && !isOverruled(copy, members);
   });
 }
 

@@ -4,6 +4,10 @@ import { mayLoseLogEnd } from '../../../sim/faults/failovers.js';
 import { mayLoseStore } from '../../../sim/faults/last-copies.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 
+function describeLog(term: number) {
+  return { firstIndex: () => 8, lastIndex: () => 9, term: () => term };
+}
+
 function describeCopy(changes: object = {}) {
   const fields = {
     logNumber: 1,
@@ -12,7 +16,7 @@ function describeCopy(changes: object = {}) {
     isSynced: true,
     appliedIndex: 3,
     state: { hasDiverged: false, rules: { hasCopy: true } },
-    groupLog: { firstIndex: () => 8, lastIndex: () => 9 },
+    groupLog: describeLog(2),
     machine: { missingSlots: new Set(), slotTable: { heldSlots: () => [0] } },
     ...changes,
   };
@@ -26,6 +30,7 @@ function describeCopy(changes: object = {}) {
 test.each([
   ['is current', {}, true],
   ['has diverged', { state: { hasDiverged: true, rules: { hasCopy: true } } }, false],
+  ['has applied an entry that a later primary lacks', { groupLog: describeLog(1) }, false],
   ['has not written the entries that the logs have dropped', { isSynced: false }, false],
 ])('whether a store may be lost if the only other copy %s', (_, changes, mayLose) => {
   const replicas = [describeCopy(), describeCopy(changes)];
