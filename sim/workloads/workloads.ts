@@ -178,6 +178,13 @@ export class Workloads {
     }
   }
 
+  /** A ring has fewer than n members for a moment when one leaves before another has joined, but its checker keeps the first count. */
+  #listReplicas(key: string, n: number): readonly string[] {
+    const replicas = this.#cluster.getReplicas(key, n);
+    const others = this.#isRing ? this.#cluster.nodes.map(({ id }) => id) : [];
+    return [...new Set([...replicas, ...others])].slice(0, n);
+  }
+
   #eventualWorkload(bucket: string, quorum: number): Workload {
     const n = eventualReplicas(this.#cluster.nodes.length, this.#swarm);
     const count = Math.min(quorum, n);
@@ -188,7 +195,7 @@ export class Workloads {
       // A damaged log may have had the only copy.
       isDurable: this.#isRing && quorum === 1 && this.#swarm.bitFlipRate === 0,
       history: this.#cluster,
-      getMembers: (key) => this.#cluster.getReplicas(key, n),
+      getMembers: (key) => this.#listReplicas(key, n),
       ttlToleranceMs: (writtenMs) => this.#timeRules.eventualTtlToleranceMs(writtenMs),
     });
     this.eventualKeys.set(bucket, keys);
