@@ -47,6 +47,8 @@ export interface LostDisk {
   readonly atMs: number;
   /** The replicas of keys change, so the disk may have held any key. */
   readonly heldAny?: boolean;
+  /** Whether its node was only planned by a resharding, and had not been admitted yet. */
+  readonly wasUnused?: boolean;
   readonly isDeath?: boolean;
 }
 
@@ -410,12 +412,14 @@ export class SimulatedCluster implements ClusterGateway {
 
   /** Replaces the disk of a node by an empty one. The node starts again without knowing its promises, and its groups admit it again. */
   wipe(node: ClusterNode): void {
+    const admitted = this.#layout && this.layout.nodes.find(({ id }) => id === node.id);
     this.kill(node, 'lose');
     this.#empty(node);
     node.wiped = true;
     this.lostDisks.push({
       node: node.id,
       atMs: this.nowMs,
+      ...(admitted?.incarnation === '' && { wasUnused: true }),
       ...(this.#swarm.ringChangesEveryMs > 0 && { heldAny: true }),
     });
     this.startLater(node, RESTART_MS);

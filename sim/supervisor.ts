@@ -147,6 +147,13 @@ export class Supervisor {
     );
   }
 
+  /** A node of a new shard that loses its disk before its admission has no former self. */
+  #isNewMember({ id, wiped, joins }: ClusterNode): boolean {
+    const { lostDisks, faults } = this.#cluster;
+    const wasMember = wiped && lostDisks.some(({ node, wasUnused }) => node === id && wasUnused !== true);
+    return wasMember || (joins && faults.has(id, ['damage'], 0));
+  }
+
   /** Checks the maps of all nodes regularly, and whether nodes failed without an excuse. */
   #watch(): void {
     if (this.isSuspended) return;
@@ -158,8 +165,10 @@ export class Supervisor {
       if (map !== undefined && this.#swarm.topology !== 'chord')
         this.#checkers.ownership.holds(`${node.id}, life ${node.lives}`, map);
       const { phase, reason } = server.status.state();
-      const isNewMember = node.wiped || (node.joins && this.#cluster.faults.has(node.id, ['damage'], 0));
-      if (isNewMember && server.status.groupStatus().some(({ local }) => local?.member === node.id)) {
+      if (
+        this.#isNewMember(node) &&
+        server.status.groupStatus().some(({ local }) => local?.member === node.id)
+      ) {
         this.#cluster.report(
           new SimulationViolation(
             'lost disk',
