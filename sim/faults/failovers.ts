@@ -31,12 +31,14 @@ export function mayLoseLogEnd(
   const { replicas } = monitor;
   return replicas
     .filter((own) => own.node === node && checked.includes(own.replica.group))
-    .every(({ replica: { logNumber, appliedIndex } }) =>
-      replicas.some(
+    .every(({ replica: { logNumber, groupLog } }) => {
+      // After a restart the applied index is lower than what reads of the earlier process have returned.
+      const lastIndex = groupLog.lastIndex();
+      return replicas.some(
         ({ node: other, replica }) =>
-          other !== node && replica.logNumber === logNumber && replica.groupLog.lastIndex() >= appliedIndex,
-      ),
-    );
+          other !== node && replica.logNumber === logNumber && replica.groupLog.lastIndex() >= lastIndex,
+      );
+    });
 }
 
 /** Passes each order for a member to `intercept`, which decides when it arrives. Returns a function that ends this. */

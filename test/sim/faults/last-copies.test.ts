@@ -47,11 +47,11 @@ test.each([
   [8, false, false],
   [8, true, true],
 ])(
-  'a primary that has applied 9 entries, beside a replica with %i and with manual failovers %s, may lose its log: %s',
+  'a restarted primary with 9 entries, beside a replica with %i and with manual failovers %s, may lose its log: %s',
   (lastIndex, hasManualFailover, mayLose) => {
     const replicas = [9, lastIndex].map((index) => ({
       node: {},
-      replica: { group: 1, logNumber: 1, appliedIndex: index, groupLog: { lastIndex: () => index } },
+      replica: { group: 1, logNumber: 1, appliedIndex: 0, groupLog: { lastIndex: () => index } },
     }));
     const cluster = { layout: { groups: [{ id: 1, name: 'shard0' }] }, monitor: { replicas } };
     const swarm = { awaitsReplica: true, hasManualFailover };
