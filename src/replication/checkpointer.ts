@@ -31,7 +31,12 @@ const SPREAD = 1 / 2;
  * progresses.
  */
 const FREE_SHARE = 1 / 2;
-/** Pipelines to eventual buckets may fill this fraction of that budget. */
+/**
+ * While a checkpoint waits for disk space, the changes in memory may grow to this multiple of their limit. New writes are rejected
+ * then, but reads wait for those that are in the log already.
+ */
+const BLOCKED_FACTOR = 3 / 2;
+/** Pipelines to eventual buckets may fill this fraction of the limit. */
 const PIPELINE_SHARE = 3 / 4;
 
 /**
@@ -171,7 +176,9 @@ export class Checkpointer {
   mayApplyNext(): boolean {
     const ledgerBytes = this.#engines.ledgerBytes();
     const mayApply =
-      !this.#log.isHeld && ledgerBytes < this.#openLedgerBytes && !this.#exceedsBacklog(ledgerBytes);
+      !this.#log.isHeld &&
+      ((ledgerBytes < this.#openLedgerBytes && !this.#exceedsBacklog(ledgerBytes)) ||
+        (this.#engines.blockingError !== undefined && ledgerBytes < BLOCKED_FACTOR * LIMITS.maxLedgerBytes));
     if (!mayApply) this.#isHoldingWrites = true;
     return mayApply;
   }
@@ -184,9 +191,7 @@ export class Checkpointer {
   }
 
   #exceedsBacklog(ledgerBytes: number): boolean {
-    if (!this.#running || ledgerBytes - this.#lastLedgerBytes <= this.maxBacklogBytes) return false;
-    // A checkpoint that waits for space may never end, and reads wait for the writes before them.
-    return this.#engines.blockingError === undefined;
+    return this.#running && ledgerBytes - this.#lastLedgerBytes > this.maxBacklogBytes;
   }
 
   get #openLedgerBytes(): number {

@@ -537,6 +537,18 @@ test('writes wait for a checkpoint when the disk has no space for their backlog,
   expect(checkpointer.mayApplyNext()).toBe(true);
 });
 
+test('writes that wait for memory are applied once the checkpoint waits for disk space, up to a limit', () => {
+  const fixture = new Fixture();
+  const { checkpointer, engines } = fixture;
+  fixture.beginSecond(20_000);
+  const ledgerBytes = vi.spyOn(engines, 'ledgerBytes').mockReturnValue(LIMITS.maxLedgerBytes);
+  expect(checkpointer.mayApplyNext()).toBe(false);
+  vi.spyOn(engines, 'blockingError', 'get').mockReturnValue(new Error('full'));
+  expect(checkpointer.mayApplyNext()).toBe(true);
+  ledgerBytes.mockReturnValue(2 * LIMITS.maxLedgerBytes);
+  expect(checkpointer.mayApplyNext()).toBe(false);
+});
+
 test('the redo of an interrupted checkpoint does not count as backlog', async () => {
   const { env, log, store } = new Fixture();
   const tables = new Map([[formatTableName(bucketOf(0)), [writeOf('frozen', 'x'.repeat(200_000))]]]);
