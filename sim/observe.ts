@@ -123,6 +123,7 @@ export function observeMigrations(
     for (const { slot } of imported) {
       if (!slotTable.isHeld(slot) || missingSlots.has(slot)) continue;
       // A copy that is damaged between its fetch and the import is repaired like any other.
+      if (replica.machine.transfers.hasDamage(slot)) continue;
       if (nodes.some((node) => node.id === getReplicaNode(replica) && damage.isInStore(node, slot))) continue;
       const slotImport = `slot ${slot} at index ${index} in term ${term} of log ${replica.logNumber}`;
       checkers.slotImports.imported(getReplicaNode(replica), slotImport, contents.getFingerprint(slot));
