@@ -4,6 +4,7 @@ import type { KnownMap } from '../../cluster/known-map.js';
 import type { Clock } from '../../env/env.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
+import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { BusyNotices } from '../busy-notices.js';
 import type { ClientClock } from '../client-clock.js';
 import type { Driver } from '../driver.js';
@@ -14,6 +15,7 @@ export interface LocalGroups {
   readonly host: {
     readonly self: NodeId;
     readonly env: { readonly clock: Pick<Clock, 'monotonicMs' | 'running'> };
+    readonly time: Pick<ClusterTime, 'at'>;
     readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
     readonly peers: PeerHub;
     readonly driver: Pick<Driver, 'schedule'>;

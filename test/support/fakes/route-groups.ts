@@ -22,6 +22,7 @@ export function routeGroups(
     host: {
       self: 'n1',
       env: { clock },
+      time: { at: (monotonicMs) => monotonicMs },
       clientClock: { behindClusterMs: () => 0 },
       peers,
       driver: { schedule: () => {} },

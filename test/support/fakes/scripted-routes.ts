@@ -81,6 +81,7 @@ export class ScriptedRoutes {
   hasReplica = false;
   hasRecentScripts = false;
   backlogBytes = 0;
+  clusterOffsetMs = 0;
   /** The number of loop iterations that were requested, in which messages leave. */
   wakeUps = 0;
   readonly #attempts: Attempt[] = [];
@@ -95,6 +96,7 @@ export class ScriptedRoutes {
       host: {
         ...host,
         level: this.level,
+        time: { at: (monotonicMs) => monotonicMs + this.clusterOffsetMs },
         clientClock: { behindClusterMs: () => 250 },
         driver: { schedule: () => void this.wakeUps++ },
         busy: { delaysRequests: (node) => this.busyNodes.has(node), abandoned },

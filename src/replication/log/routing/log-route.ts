@@ -117,6 +117,7 @@ export class LogRoute {
     const nowMs = this.#host.env.clock.monotonicMs();
     const routed = this.#createRequest(request, nowMs);
     routed.stalledBeforeMs = this.#deadlines.measureStalls(nowMs);
+    routed.beganAtMs = this.#host.time.at(nowMs);
     this.#submit(routed, nowMs);
   }
 
@@ -425,6 +426,10 @@ export class LogRoute {
       'only a waiting request is sent',
     );
     invariant(routed.silentLeaders < MAX_SILENT_LEADERS, 'a script does not reach a third leader');
+    if (this.#deadlines.hasOutlivedSession(routed, nowMs)) {
+      routed.respond(UNANSWERED);
+      return;
+    }
     if (!this.#passesGate(routed, nowMs)) return;
     routed.sentAtMs = nowMs;
     routed.stalledBeforeSendMs = this.#deadlines.measureStalls(nowMs);

@@ -132,6 +132,15 @@ export class RouteDeadlines {
     return nowMs >= deadlineMs + transferMs * (1 + repeats);
   }
 
+  /**
+   * Returns whether the write may be a retry whose session the group has forgotten. The timeout does not rule that out, because cluster
+   * time can leap, and stalls of this node do not count.
+   */
+  hasOutlivedSession({ request, mayHaveHappened, beganAtMs }: RoutedRequest, nowMs: number): boolean {
+    const mayBeRetry = request.definition.isWrite && (mayHaveHappened || request.session !== undefined);
+    return mayBeRetry && this.#host.time.at(nowMs) - beganAtMs >= LIMITS.requestIdLifetimeMs;
+  }
+
   noteRejected({ sequence }: RoutedRequest): void {
     this.#rejected = { sequence, atMs: this.tickedAtMs };
   }

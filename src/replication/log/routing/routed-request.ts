@@ -60,6 +60,8 @@ export class RoutedRequest implements PendingRequest, RequestId {
   /** The node's total of stalled time when the request was submitted, and when it was last sent. */
   stalledBeforeMs = 0;
   stalledBeforeSendMs = 0;
+  /** The cluster time at which the request was submitted. */
+  beganAtMs = 0;
   /** The deadline that the request had in the queue of the group from which its slot has moved, or 0. */
   minDeadlineMs = 0;
   /** The number of leaders that were replaced because they stopped responding while they had the request. */
@@ -189,6 +191,7 @@ export class RoutedRequest implements PendingRequest, RequestId {
     this.mayHaveHappened = former.outcomeUnknown;
     this.postponedMs = former.postponedMs;
     this.stalledBeforeMs = former.stalledBeforeMs;
+    this.beganAtMs = former.beganAtMs;
     this.isLate = former.isLate;
     this.minDeadlineMs = minDeadlineMs;
     former.isHandedOver = true;

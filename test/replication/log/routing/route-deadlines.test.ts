@@ -17,6 +17,22 @@ function passSeconds(routes: ScriptedRoutes, seconds: number): void {
   for (let second = 0; second < seconds; second++) routes.tick(1000);
 }
 
+test.each([
+  [LIMITS.requestIdLifetimeMs, ['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'], ['n3: get a', 'n3: set c 1']],
+  [LIMITS.requestIdLifetimeMs - 1000, [], ['n3: set a 1', 'n3: get a', 'n3: set b 1', 'n3: set c 1']],
+])('after cluster time has leapt by %i ms, writes that may be retries end with %j', (leapMs, ended, sent) => {
+  const routes = new ScriptedRoutes();
+  const sentBefore = routes.submit('set a 1');
+  routes.submit('get a');
+  routes.route.noteLeader(undefined, 2);
+  const ofClient = routes.submit('set b 1', { session: CLIENT_SESSION });
+  routes.submit('set c 1');
+  routes.takeAttempts();
+  routes.clusterOffsetMs += leapMs;
+  routes.route.noteLeader('n3', 2);
+  expect([[...sentBefore, ...ofClient], routes.takeLines()]).toEqual([ended, sent]);
+});
+
 describe('a busy node', () => {
   test.each([
     ['n2', TIMEOUT_MS],
