@@ -33,6 +33,7 @@ const harm = new Set();
 const steps = new Map();
 /** The functions that return the address of each counter's node. */
 const locators = new Map();
+const bullQueues = [];
 
 async function repeat(name, step) {
   steps.set(name, 0);
@@ -114,6 +115,7 @@ async function runNodeRedis(name) {
 /** The jobs have no ids of their own, so BullMQ counts them. Each step waits for its job. */
 function runBullMq(name, { Queue, Worker }, options) {
   const queue = new Queue(`${name} ${process.pid}`, { connection: options }).on('error', ignore);
+  bullQueues.push(queue);
   const waiting = new Map();
   const work = async ({ data }) => {
     waiting.get(data.number)?.();
@@ -162,6 +164,14 @@ async function listAwayFrom(master) {
   return [...locators.keys()].filter((_, index) => found[index] !== master);
 }
 
+/** A queue whose client has ended counts as empty, because its loop reports that. */
+async function listActiveJobs() {
+  const lists = bullQueues.map(async (queue) =>
+    (await queue.getRanges(['active'], 0, -1).catch(() => [])).map((id) => `${queue.name} job ${id}`),
+  );
+  return (await Promise.all(lists)).flat();
+}
+
 // ioredis leaks this rejection when a Sentinel hangs.
 process.on(
   'unhandledRejection',
@@ -178,6 +188,9 @@ runQuoinClient('quoin/client');
 for await (const line of createInterface({ input: process.stdin })) {
   const [, master] = line.split(' ');
   await awaitNone('not at the master', () => listAwayFrom(master));
+  // A lost delivery shows only when its lock expires, and must not count against a later event.
+  const active = await listActiveJobs();
+  await awaitNone('stuck', async () => (await listActiveJobs()).filter((job) => active.includes(job)));
   const before = new Map(steps);
   await awaitNone('stuck', () => [...steps.keys()].filter((name) => steps.get(name) < before.get(name) + 2));
   console.log(`${line} ${JSON.stringify({ harm: [...harm] })}`);
