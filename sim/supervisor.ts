@@ -55,6 +55,7 @@ export interface ClusterCounters {
 interface SupervisedCluster {
   readonly faults: FaultLog;
   readonly nodes: readonly ClusterNode[];
+  readonly lostDisks: readonly { readonly node: string; readonly wasUnused?: boolean }[];
   readonly layout: Pick<ClusterMap, 'groups'>;
   readonly counters: ClusterCounters;
   kill(node: ClusterNode, mode: CrashMode): void;
