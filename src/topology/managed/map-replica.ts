@@ -3,6 +3,7 @@
  *
  * Invariant: `onMap` is called with every new map, in order of epochs.
  */
+import { FIRST_LEVEL } from '../../base/levels.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import type { MapChange, MapResponse } from '../../cluster/map-change.js';
 import { encodeChange, MapState } from '../../cluster/map-state.js';
@@ -91,12 +92,18 @@ export class MapReplica extends Replica<never> implements MapDecider {
   }
 
   /**
-   * Appends an empty entry, because the map may not change for a long time, and a member that has lost its state only accepts a
-   * snapshot of a later entry.
+   * Appends an entry without an effect, because the map may not change for a long time, and a member that has lost its state only
+   * accepts a snapshot of a later entry.
    */
   protected override moveOn(): void {
     const { commitIndex, lastIndex } = this.status();
-    if (commitIndex === lastIndex) this.core.propose(Buffer.alloc(0), this.host.env.clock.monotonicMs());
+    if (commitIndex !== lastIndex) return;
+    // In a Mencius log an empty value is a skipped instance, which no member may propose.
+    const payload =
+      this.core.shared === undefined
+        ? Buffer.alloc(0)
+        : encodeChange('no-op', { change: 'raise-level', level: FIRST_LEVEL });
+    this.core.propose(payload, this.host.env.clock.monotonicMs());
   }
 
   protected override lead(): void {}
