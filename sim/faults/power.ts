@@ -3,8 +3,8 @@
  *
  * Two guarantees are then weaker, and are tested separately:
  * - nothing is lost as long as a majority keeps its power. So only one machine at a time loses power or fails a sync, and the next
- *   one only after the first has caught up, and none while another has unrepaired damage. Meanwhile other processes die, but their
- *   machines keep running. All checkers apply as usual;
+ *   one only after the first has caught up, and none while another has unrepaired damage or stays away. Meanwhile other processes
+ *   die, but their machines keep running. All checkers apply as usual;
  * - when all machines lose power at once (a blackout), the last writes may be lost (`checkers/blackout-ledger.ts`). Runs with
  *   blackouts have only clients whose results can still be judged: replicas agree, existing data is intact, and older writes exist.
  */
@@ -63,8 +63,10 @@ export class Power {
   admitLoss(node: ClusterNode): boolean {
     const { nodes, damage, nowMs } = this.#cluster;
     if (this.#swarm.sync === 'always') return true;
-    const isAlone =
-      !this.isOtherWeak(node) && nodes.every((other) => other === node || damage.isSound(other));
+    // A member that stays away for good may have the only other copy of a write, so the node would rightly wait for it.
+    const isAvailable = (other: ClusterNode): boolean =>
+      damage.isSound(other) && (!other.retired || other.isLeaving);
+    const isAlone = !this.isOtherWeak(node) && nodes.every((other) => other === node || isAvailable(other));
     // Of a shard of two nodes, no majority would keep its power. That preserves its writes, but not what was read.
     const isInPair = this.#swarm.topology === 'static' && isInShardOfTwo(node, this.#cluster.shards);
     const lacksMajority = isInPair || nodes.length < 3;
