@@ -37,6 +37,7 @@ import { FaultInjectors } from './faults/injectors.js';
 import { awaitsAbsentCopy, maySpareNode } from './faults/last-copies.js';
 import { LastingFaultTest, selectLastingFault } from './faults/lasting-fault.js';
 import { sendOversizedSnapshot } from './faults/oversized-snapshot.js';
+import { mayWaitForAll } from './faults/power.js';
 import { COMMON_LIMITS, changeLimits } from './limits.js';
 import { describeNodes, knowsLeaders } from './node-status.js';
 import { observeFetches, observeMigrations, observeReplicas, observeWrites } from './observe.js';
@@ -351,7 +352,7 @@ class Run {
     };
     if (this.#swarm.healOnlyMajority && this.#toleratesFailure && canSpareNode(this.#swarm, losses)) {
       const dead = this.#random.fork('heal').pick(nodes);
-      if (maySpareNode(this.#cluster, dead)) {
+      if (maySpareNode(this.#cluster, dead) && !nodes.some((node) => node !== dead && mayWaitForAll(node))) {
         dead.retired = true;
         this.#counters.deadNodes++;
         this.#cluster.kill(dead, 'keep');

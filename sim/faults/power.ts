@@ -147,12 +147,16 @@ function isInShardOfTwo({ index }: ClusterNode, shards: readonly ShardDescriptio
 
 /**
  * Returns whether the node can form a majority with one other node when syncs are deferred. One that needs a snapshot may not
- * (`docs/reference/replication.md`). One that has not recorded its recovery waits for all nodes again after a restart.
+ * (`docs/reference/replication.md`).
  */
-export function isSettled({ server, machine }: ClusterNode): boolean {
+export function isSettled(node: ClusterNode): boolean {
+  return node.server?.status.ready() === true && !mayWaitForAll(node);
+}
+
+/** A node that has not recorded its recovery waits for all nodes again after a restart, and the simulator lets it wait for an hour. */
+export function mayWaitForAll({ machine }: ClusterNode): boolean {
   const starts = machine.disk.lookup(`${DATA_DIRECTORY}/starts.json`);
-  const isInDoubt = starts?.read(0, starts.sizeBytes).includes('"isInDoubt":true') === true;
-  return server?.status.ready() === true && !isInDoubt;
+  return starts?.read(0, starts.sizeBytes).includes('"isInDoubt":true') === true;
 }
 
 function hasCaughtUp({ server }: ClusterNode): boolean {
