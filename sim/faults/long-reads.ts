@@ -94,9 +94,10 @@ export class LongReads {
     if (server !== undefined && this.#hasBurstEnded()) {
       this.bursts++;
       this.#latest = { beganAtMs: cluster.nowMs, workMs: totalMs };
+      let haveEnded = (): boolean => false;
+      this.#hasBurstEnded = () => node.server !== server || haveEnded();
       cluster.within(id, () => {
-        const haveEnded = submitLongReads(server, readMs, totalMs);
-        this.#hasBurstEnded = () => node.server !== server || haveEnded();
+        haveEnded = submitLongReads(server, readMs, totalMs);
       });
     }
     // The cluster gets at least as much time for its other clients.
