@@ -1,5 +1,6 @@
-/** With the shipped timers, a leader that is stopped costs its clients one handover, and no election timeout. */
+/** A leader that is stopped costs its clients one handover and no election timeout, and does not wait long for a successor. */
 import { expect, test } from 'vitest';
+import { LIMITS } from '../../../src/base/limits.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
 
@@ -8,6 +9,8 @@ const { electionTimeoutMs, heartbeatIntervalMs } = cluster;
 
 /** The outcome depends on where the stop falls between the ticks of the other nodes. */
 const STOP_TIMES_MS = Array.from({ length: 10 }, (_, index) => 1000 + 2 * index);
+/** `quoin up` and Docker wait this long after SIGTERM. */
+const KILL_AFTER_MS = 10_000;
 
 test('a preferred leader that stops does not get the lead back', async () => {
   for (const stopTimeMs of STOP_TIMES_MS) {
@@ -41,4 +44,18 @@ test('a preferred leader that stops does not get the lead back', async () => {
     await world.settled(stopped);
     expect(leaders).toHaveLength(2);
   }
+});
+
+test('with a long election timeout, a leader without a successor stops before a supervisor would kill it', async () => {
+  const world = new NodeWorld('no successor', 3);
+  const nodes = await world.startAll({ electionTimeoutMs: 20_000, heartbeatIntervalMs });
+  await world.run(nodes[0]!, ['set', 'first', 'write']);
+  const { data } = nodes[0]!;
+  const bucket = data.bucketByName('default')!;
+  const leader = nodes.findIndex(({ id }) => id === data.locate(bucket.slot ?? 0, bucket).leader);
+  for (const index of nodes.keys()) if (index !== leader) world.crash(index, 'keep');
+
+  const beganAtMs = world.scheduler.nowMs;
+  await world.settled(nodes[leader]!.stop());
+  expect(world.scheduler.nowMs - beganAtMs).toBeLessThan(KILL_AFTER_MS - LIMITS.stopCheckpointMs);
 });
