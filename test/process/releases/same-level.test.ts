@@ -20,6 +20,7 @@ const RELEASES = [
   ['0.6.0', 4],
   ['0.7.0', 5],
   ['0.8.0', 5],
+  ['0.9.0', 5],
 ] as const;
 
 /** Level 1 runs the script on every replica. Level 2 logs its effects, and stores a new hash inline. */
