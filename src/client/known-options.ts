@@ -1,7 +1,6 @@
 /**
- * Reports unknown options. JavaScript has no compiler to catch a misspelled name, and `{ ttl: 5000 }` instead of `{ ttlMs:
- * 5000 }` would write a key that never expires. The handles of `Quoin` are *strict*, and throw WRONG_ARGUMENTS. Others only warn,
- * because working programs must keep working.
+ * Rejects unknown options. JavaScript has no compiler to catch a misspelled name, and `{ ttl: 5000 }` instead of `{ ttlMs:
+ * 5000 }` would write a key that never expires.
  */
 import { QuoinError } from '../base/errors.js';
 import { findNearestWord } from '../base/suggestion.js';
@@ -29,11 +28,6 @@ export function callHook(hook: () => unknown, onFailure: (error: unknown) => voi
   new Promise((resolve) => resolve(hook())).catch(onFailure);
 }
 
-function reportOption(message: string, isStrict: boolean): void {
-  if (isStrict) throw new QuoinError('WRONG_ARGUMENTS', message);
-  warn(message);
-}
-
 export class KnownOptions<Options extends object> {
   readonly #owner: string;
   readonly #names: ReadonlySet<string>;
@@ -44,34 +38,30 @@ export class KnownOptions<Options extends object> {
     this.#names = new Set(Object.keys(names));
   }
 
-  check(options: object | undefined, isStrict = false): void {
+  /** Throws WRONG_ARGUMENTS. */
+  check(options: object | undefined): void {
     if (options === undefined || options === null) return;
-    if (typeof options !== 'object') {
-      reportOption(
-        `${this.#owner}: options must be an object; the ${typeof options} in their place has no effect`,
-        isStrict,
-      );
-      return;
-    }
+    if (typeof options !== 'object') this.#reject(`options must be an object, not a ${typeof options}`);
     for (const name of Object.keys(options)) {
       if (this.#names.has(name)) continue;
       const known = [...this.#names];
       // The names of durations end in their unit, which is easy to forget.
       const near = this.#names.has(`${name}Ms`) ? `${name}Ms` : findNearestWord(name, known);
       const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
-      reportOption(
-        `${this.#owner}: the option ${name} is unknown${isStrict ? '' : ' and has no effect'}; ${hint}`,
-        isStrict,
-      );
+      this.#reject(`the option ${name} is unknown; ${hint}`);
     }
   }
 
-  /** Also reports options that only the owner's other methods have. */
-  checkFor(method: string, used: readonly string[], options: object | undefined, isStrict = false): void {
-    this.check(options, isStrict);
-    if (typeof options !== 'object' || options === null) return;
+  /** Also rejects options that only the owner's other methods have. */
+  checkFor(method: string, used: readonly string[], options: object | undefined): void {
+    this.check(options);
+    if (options === undefined || options === null) return;
     for (const name of Object.keys(options))
-      if (!used.includes(name) && this.#names.has(name) && Reflect.get(options, name) !== undefined)
-        reportOption(`${this.#owner}: the option ${name} has no effect on ${method}`, isStrict);
+      if (!used.includes(name) && Reflect.get(options, name) !== undefined)
+        this.#reject(`the option ${name} has no effect on ${method}`);
+  }
+
+  #reject(problem: string): never {
+    throw new QuoinError('WRONG_ARGUMENTS', `${this.#owner}: ${problem}`);
   }
 }

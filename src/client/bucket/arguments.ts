@@ -81,12 +81,8 @@ const METHOD_OPTIONS = {
   watch: [...CALL_OPTIONS, 'prefix', 'after'],
 } satisfies Record<string, readonly string[]>;
 
-/** Reports options that the method ignores. Throws for a call such as `scan('user:')`, which would yield all keys. */
-export function checkBucketOptions(
-  method: keyof typeof METHOD_OPTIONS,
-  options: object | undefined,
-  isStrict = false,
-): void {
+/** Rejects options that the method would ignore, and a call such as `scan('user:')`, which would yield all keys. */
+export function checkBucketOptions(method: keyof typeof METHOD_OPTIONS, options: object | undefined): void {
   if (options === undefined) return;
   const known = METHOD_OPTIONS[method];
   if (known.includes('prefix') && isKeyFilter(options))
@@ -94,7 +90,7 @@ export function checkBucketOptions(
       'WRONG_ARGUMENTS',
       `${method} takes an object with options, such as { prefix: 'user:' }`,
     );
-  BUCKET_OPTIONS.checkFor(method, known, options, isStrict);
+  BUCKET_OPTIONS.checkFor(method, known, options);
   // A watch has a signal of its own for the transport, and takes null for none.
   if (method !== 'watch' || (options as CallOptions | null)?.signal !== null) checkSignal(options);
 }
@@ -127,14 +123,11 @@ export function checkBucketName(name: string): string {
 
 const POSITION = /^[\w-]+$/;
 
-export function parseWatchOptions(
-  options: WatchOptions,
-  isStrict: boolean,
-): {
+export function parseWatchOptions(options: WatchOptions): {
   readonly prefix: Buffer;
   readonly after: string | undefined;
 } {
-  checkBucketOptions('watch', options, isStrict);
+  checkBucketOptions('watch', options);
   const { prefix = '', after } = options;
   if (after === undefined || (typeof after === 'string' && POSITION.test(after)))
     return { prefix: toBuffer(prefix), after };
@@ -232,8 +225,8 @@ export function checkExpectedVersion(expected: number | 'absent'): number | 'abs
   );
 }
 
-export function parsePageSize(options: ScanOptions, isStrict: boolean): number {
-  checkBucketOptions('scan', options, isStrict);
+export function parsePageSize(options: ScanOptions): number {
+  checkBucketOptions('scan', options);
   return checkPageSize(options.pageSize);
 }
 
@@ -266,8 +259,8 @@ export interface EntriesRequest {
   readonly pageSize: number;
 }
 
-export function toEntriesRequest(options: EntriesOptions = {}, isStrict = false): EntriesRequest {
-  checkBucketOptions('entries', options, isStrict);
+export function toEntriesRequest(options: EntriesOptions = {}): EntriesRequest {
+  checkBucketOptions('entries', options);
   const pageSize = checkPageSize(options.pageSize);
   const { from = '', to = '', prefix = '', reverse, limit, keysOnly } = options;
   const copyBytes = (bytes: Bytes): Buffer => Buffer.from(toBuffer(bytes));

@@ -109,8 +109,8 @@ async function forEach<Item, Result>(
   return results;
 }
 
-function parseReadOptions(options: ReadOptions | undefined, isStrict: boolean): KeyCallOptions {
-  checkBucketOptions('get', options, isStrict);
+function parseReadOptions(options: ReadOptions | undefined): KeyCallOptions {
+  checkBucketOptions('get', options);
   return { r: parseQuorumSize('r', options), maxStalenessMs: parseMaxStaleness(options) };
 }
 
@@ -127,14 +127,12 @@ async function unlessConditionFails<Result>(write: Promise<Result>): Promise<Res
 export class BucketHandle implements Bucket, TransactionalBucket, CollectionCommandRunner {
   readonly name: string;
   readonly transport: BucketTransport;
-  readonly isStrict: boolean;
   /** The `getOrSet` computations running in this process, shared by all handles of one client. */
   readonly #computations: Computations;
 
   constructor(transport: BucketTransport, computations = new Computations()) {
     this.name = transport.name;
     this.transport = transport;
-    this.isStrict = transport.isStrict ?? false;
     this.#computations = computations;
   }
 
@@ -147,20 +145,20 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
-    return await this.#call('get', key, parseReadOptions(options, this.isStrict), options?.signal);
+    return await this.#call('get', key, parseReadOptions(options), options?.signal);
   }
 
   async getEntry(key: Bytes, options?: ReadOptions): Promise<Entry | undefined> {
-    return await this.#call('getEntry', key, parseReadOptions(options, this.isStrict), options?.signal);
+    return await this.#call('getEntry', key, parseReadOptions(options), options?.signal);
   }
 
   async has(key: Bytes, options?: HasOptions): Promise<boolean> {
-    checkBucketOptions('has', options, this.isStrict);
+    checkBucketOptions('has', options);
     return await this.#call('has', key, { r: parseQuorumSize('r', options) }, options?.signal);
   }
 
   async set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number> {
-    checkBucketOptions('set', options, this.isStrict);
+    checkBucketOptions('set', options);
     const args = {
       value,
       ttlMs: parseTtl(options),
@@ -171,19 +169,19 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async delete(key: Bytes, options?: DeleteOptions): Promise<boolean> {
-    checkBucketOptions('delete', options, this.isStrict);
+    checkBucketOptions('delete', options);
     const args = { w: parseQuorumSize('w', options), token: parseFencingToken(options) };
     return await this.write('delete', key, args, options?.signal);
   }
 
   async increment(key: Bytes, by = 1, options?: ExpiryOptions): Promise<number> {
-    checkBucketOptions('increment', options, this.isStrict);
+    checkBucketOptions('increment', options);
     const args = { by: checkIncrement(by), ttlMs: parseTtl(options), token: parseFencingToken(options) };
     return checkSum(await this.write('increment', key, args, options?.signal), key, 'written');
   }
 
   async touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
-    checkBucketOptions('touch', options, this.isStrict);
+    checkBucketOptions('touch', options);
     const args = { ttlMs: checkTtl(ttlMs), token: parseFencingToken(options) };
     const isChanged = await this.write('touch', key, args, options?.signal);
     // Removing the TTL reports no change for a key that has none, so check whether the key exists.
@@ -191,7 +189,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
-    checkBucketOptions('getAndDelete', options, this.isStrict);
+    checkBucketOptions('getAndDelete', options);
     return await this.write('getAndDelete', key, { token: parseFencingToken(options) }, options?.signal);
   }
 
@@ -201,7 +199,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     value: Bytes,
     options?: ExpiryOptions,
   ): Promise<number | undefined> {
-    checkBucketOptions('set', options, this.isStrict);
+    checkBucketOptions('set', options);
     return await this.#setIf(checkExpectedVersion(expected), key, value, options);
   }
 
@@ -288,7 +286,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
 
   async *scanBytes(options: ScanOptions = {}): AsyncIterable<Buffer> {
     const prefix = copyToBuffer(options.prefix ?? '');
-    const limit = parsePageSize(options, this.isStrict);
+    const limit = parsePageSize(options);
     let cursor: string | undefined;
     do {
       const page = await this.transport.listKeys(prefix, limit, cursor, options.signal);
@@ -298,7 +296,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async *entries(options?: EntriesOptions): AsyncIterable<KeyedEntry> {
-    const query = toEntriesRequest(options, this.isStrict);
+    const query = toEntriesRequest(options);
     let left = query.limit;
     let cursor: string | undefined;
     do {
@@ -311,7 +309,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   watch(options: WatchOptions = {}): ChangeIterator {
-    const { prefix, after } = parseWatchOptions(options, this.isStrict);
+    const { prefix, after } = parseWatchOptions(options);
     return new ChangeIterator(
       (position, signal) => this.transport.readChanges(prefix, position, signal),
       this.clock.runtime,
@@ -342,7 +340,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async getOrSet(key: Bytes, compute: () => Bytes | Promise<Bytes>, options?: WriteOptions): Promise<Buffer> {
-    checkBucketOptions('getOrSet', options, this.isStrict);
+    checkBucketOptions('getOrSet', options);
     return await this.#computations.getOrSet(this, key, compute, options);
   }
 

@@ -30,10 +30,9 @@ export class JsonCodec<Value, Input> implements ValueCodec<Value, Input> {
     key: Buffer,
     schema: StandardSchema<Input, Value> | undefined,
     options: JsonOptions | undefined,
-    isStrict: boolean | undefined,
   ) {
     this.#key = key;
-    this.#format = createJsonFormat(schema, options, isStrict);
+    this.#format = createJsonFormat(schema, options);
   }
 
   get onInvalid(): JsonOptions['onInvalid'] {

@@ -46,10 +46,6 @@ export class CollectionKey {
     this.bytes = copyToBuffer(key);
   }
 
-  get isStrict(): boolean | undefined {
-    return this.#bucket.isStrict;
-  }
-
   get clock(): ApplicationClock {
     return this.#bucket.clock;
   }
@@ -86,7 +82,7 @@ export class CollectionKey {
   ): Promise<PlainReply> {
     const ready = isReady(args) ? args : await Promise.all(args.map(async (arg) => await arg));
     // Bulky commands fetch pages for iterators, which check their options before the first page.
-    if (command.isBulky !== true) checkCollectionOptions(command.name, options, this.isStrict);
+    if (command.isBulky !== true) checkCollectionOptions(command.name, options);
     return await this.#bucket.runCommand({ ...command, key: this.bytes, args: toBuffers(ready) }, options);
   }
 
@@ -148,7 +144,7 @@ export class CollectionKey {
     options: PageOptions | undefined,
     ...more: readonly string[]
   ): AsyncIterable<readonly PlainReply[]> {
-    checkCollectionOptions('a loop over a hash, list or set', options, this.isStrict);
+    checkCollectionOptions('a loop over a hash, list or set', options);
     const count = String(checkPageSize(options?.pageSize));
     let cursor: Buffer = FIRST_CURSOR;
     do {

@@ -65,18 +65,14 @@ const METHOD_OPTIONS: Readonly<Record<string, readonly string[]>> = {
  * Reports options that the method ignores. Throws if an extra value is passed in place of the options, as in `list.push('a',
  * 'b')`, which would otherwise be dropped silently.
  */
-export function checkCollectionOptions(
-  method: string,
-  options: unknown,
-  isStrict: boolean | undefined,
-): void {
+export function checkCollectionOptions(method: string, options: unknown): void {
   if (options === undefined || options === null) return;
   if (typeof options !== 'object' || Symbol.iterator in options)
     throw new QuoinError(
       'WRONG_ARGUMENTS',
       'the last argument must be an object with options; methods whose name ends in Many take several elements',
     );
-  OPTIONS.checkFor(method, METHOD_OPTIONS[method] ?? CALL_OPTIONS, options, isStrict);
+  OPTIONS.checkFor(method, METHOD_OPTIONS[method] ?? CALL_OPTIONS, options);
   checkSignal(options);
 }
 

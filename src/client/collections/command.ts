@@ -25,8 +25,6 @@ export interface CollectionCommand extends EncodedCommand {
 
 export interface CollectionCommandRunner extends Pick<Bucket, 'delete'> {
   readonly clock: ApplicationClock;
-  /** Whether an option without effect is an error instead of a warning. */
-  readonly isStrict?: boolean | undefined;
   /** The fencing token in `options` applies only to writes. */
   runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply>;
   /**

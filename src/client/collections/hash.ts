@@ -139,6 +139,6 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
     schema?: StandardSchema<Written, Read>,
     options?: JsonOptions,
   ): HashHandle<Read, Written> {
-    return new BucketHash(this.#key, new JsonCodec(this.#key.bytes, schema, options, this.#key.isStrict));
+    return new BucketHash(this.#key, new JsonCodec(this.#key.bytes, schema, options));
   }
 }

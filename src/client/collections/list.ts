@@ -105,7 +105,7 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   }
 
   async *#readPages(options: PageOptions | undefined): AsyncIterable<readonly PlainReply[]> {
-    checkCollectionOptions('a loop over a hash, list or set', options, this.#key.isStrict);
+    checkCollectionOptions('a loop over a hash, list or set', options);
     const pageSize = checkPageSize(options?.pageSize);
     for (let start = 0; ; start += pageSize) {
       const page = decodeListReply(
@@ -128,6 +128,6 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
     schema?: StandardSchema<Written, Read>,
     options?: JsonOptions,
   ): ListHandle<Read, Written> {
-    return new BucketList(this.#key, new JsonCodec(this.#key.bytes, schema, options, this.#key.isStrict));
+    return new BucketList(this.#key, new JsonCodec(this.#key.bytes, schema, options));
   }
 }

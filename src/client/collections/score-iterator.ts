@@ -40,7 +40,7 @@ export class ScoreWalk {
   }
 
   async *members(): AsyncIterable<Scored> {
-    checkCollectionOptions('a loop over a sorted set', this.#options, this.#key.isStrict);
+    checkCollectionOptions('a loop over a sorted set', this.#options);
     const pageSize = checkPageSize(this.#options.pageSize);
     let left = checkLimit(this.#options.limit);
     while (left > 0) {

@@ -111,7 +111,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
 
   /** The pages go on beyond `limit`, because skipped entries do not count. */
   async *#readPages(options: IdRange & RangeOptions): AsyncIterable<readonly PlainReply[]> {
-    checkCollectionOptions('a loop over a stream', options, this.#key.isStrict);
+    checkCollectionOptions('a loop over a stream', options);
     const { from, to } = options;
     const reverse = parseFlag('reverse', options.reverse);
     const first = from === undefined ? '-' : toStreamIdArg('from', from);
@@ -128,7 +128,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   async *follow(options: FollowOptions = {}): AsyncIterable<StreamEntry<Value>> {
-    checkCollectionOptions('follow', options, this.#key.isStrict);
+    checkCollectionOptions('follow', options);
     const pageSize = checkPageSize(options.pageSize);
     let after = toStreamIdArg('after', options.after ?? FIRST_ID);
     for (;;) {
@@ -174,6 +174,6 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
     schema?: StandardSchema<Written, Read>,
     options?: JsonOptions,
   ): StreamHandle<Read, Written> {
-    return new BucketStream(this.#key, new JsonCodec(this.#key.bytes, schema, options, this.#key.isStrict));
+    return new BucketStream(this.#key, new JsonCodec(this.#key.bytes, schema, options));
   }
 }

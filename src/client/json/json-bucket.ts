@@ -56,7 +56,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     this.#transport = transport;
     this.#schema = schema;
     this.#options = options;
-    this.#format = createJsonFormat(schema, options, transport.isStrict);
+    this.#format = createJsonFormat(schema, options);
   }
 
   has(key: Bytes, options?: HasOptions): Promise<boolean> {
@@ -126,7 +126,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
 
   entries(options: Omit<EntriesOptions, 'keysOnly'> = {}): AsyncIterable<JsonKeyedEntry<Output>> {
     return decodePages(() => {
-      checkBucketOptions('json().entries', options, this.#transport.isStrict);
+      checkBucketOptions('json().entries', options);
       const { limit, ...range } = options;
       const maxCount = checkLimit(limit);
       // The limit is applied here, because skipped entries must not count.

@@ -311,8 +311,7 @@ export class JsonFormat<Input, Output> {
 export function createJsonFormat<Input, Output>(
   schema: StandardSchema<Input, Output> | undefined,
   options: JsonOptions | undefined,
-  isStrict: boolean | undefined,
 ): JsonFormat<Input, Output> {
-  OPTIONS.check(options, isStrict);
+  OPTIONS.check(options);
   return new JsonFormat(schema, options);
 }

@@ -61,7 +61,7 @@ export abstract class BaseQuoin implements Store {
   #lazy: LazyStore;
 
   protected constructor(location: string | URL, options: OpenUrlOptions, source: StoreSource) {
-    TLS_OPTIONS.check(options.tls, true);
+    TLS_OPTIONS.check(options.tls);
     const name = findDefaultBucket(location);
     this.#buckets = options.buckets ?? [];
     this.#lazy = new LazyStore(source);
@@ -145,7 +145,7 @@ export abstract class BaseQuoin implements Store {
   }
 
   async publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {
-    PUBLISH_OPTIONS.check(options, true);
+    PUBLISH_OPTIONS.check(options);
     const own = copyToBuffer(message);
     return await this.#lazy.run((store) => store.publish(channel, own, options), {
       signal: options?.signal,
@@ -154,7 +154,7 @@ export abstract class BaseQuoin implements Store {
   }
 
   subscribe(channel: string, options: SubscribeOptions = {}): Subscription {
-    SUBSCRIBE_OPTIONS.check(options, true);
+    SUBSCRIBE_OPTIONS.check(options);
     return subscribeLazily(this.#lazy, checkChannelName(channel), options);
   }
 
@@ -172,7 +172,7 @@ export abstract class BaseQuoin implements Store {
     call: (store: Store) => Promise<Result>,
     options: CallOptions | undefined,
   ): Promise<Result> {
-    CALL_OPTIONS.check(options, true);
+    CALL_OPTIONS.check(options);
     return await this.#lazy.run(call, { signal: options?.signal });
   }
 

@@ -22,7 +22,6 @@ import { getTransport, type LazyCallOptions, type LazyStore } from './lazy-store
 
 export class LazyTransport implements BucketTransport {
   readonly name: string;
-  readonly isStrict = true;
   readonly #current: () => LazyStore;
   #last: { readonly store: Store; readonly transport: BucketTransport } | undefined;
 

@@ -11,7 +11,7 @@ const OPTIONS = new KnownOptions<OpenUrlOptions>('Quoin', URL_OPTION_NAMES);
 /** `new Quoin(url, options)` declares the cluster at a URL, with the options of `open`. The first call connects. */
 export class UrlQuoin extends BaseQuoin {
   constructor(url: string | URL, options: OpenUrlOptions = {}) {
-    OPTIONS.check(options, true);
+    OPTIONS.check(options);
     const own = { ...options };
     super(url, own, { open: () => openUrl(url, own) });
   }

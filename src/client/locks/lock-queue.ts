@@ -23,6 +23,4 @@ export interface LockQueues {
   /** Aborted when the client is closed. If it is undefined, the next renewal detects the closing. */
   readonly closing: AbortSignal | undefined;
   readonly clock: ApplicationClock;
-  /** Whether an option without effect is an error instead of a warning. */
-  readonly isStrict?: boolean | undefined;
 }

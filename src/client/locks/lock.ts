@@ -132,7 +132,7 @@ export async function withLock<Result>(
   work: Work<Result>,
   options: LockOptions | undefined,
 ): Promise<Result> {
-  const choice = parseLockOptions('lock', options, queues.isStrict);
+  const choice = parseLockOptions('lock', options);
   return await runWithLease(
     await new LockWaiter(queues, copyToBuffer(name), choice).acquire(),
     work,
@@ -173,7 +173,7 @@ export async function acquireLock(
   name: Bytes,
   options: LockOptions | undefined,
 ): Promise<AcquiredLock> {
-  const choice = parseLockOptions('lock', options, queues.isStrict);
+  const choice = parseLockOptions('lock', options);
   return new LockHandle(await new LockWaiter(queues, copyToBuffer(name), choice).acquire(), choice.signal);
 }
 
@@ -184,7 +184,7 @@ export async function elect<Result>(
   options: ElectionOptions | undefined,
 ): Promise<Result> {
   const own = copyToBuffer(name);
-  const choice = parseLockOptions('elect', options, queues.isStrict);
+  const choice = parseLockOptions('elect', options);
   const { signal } = choice;
   for (;;) {
     let lease: Lease;

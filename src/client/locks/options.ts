@@ -85,9 +85,8 @@ const METHOD_OPTIONS = { lock: ['ttlMs', 'waitMs', 'signal'], elect: ['ttlMs', '
 export function parseLockOptions(
   method: keyof typeof METHOD_OPTIONS,
   options: LockOptions = {},
-  isStrict = false,
 ): LockSettings {
-  OPTIONS.checkFor(method, METHOD_OPTIONS[method], options, isStrict);
+  OPTIONS.checkFor(method, METHOD_OPTIONS[method], options);
   const { ttlMs = DEFAULT_TTL_MS, waitMs = Number.POSITIVE_INFINITY } = options;
   if (!(Number.isInteger(ttlMs) && ttlMs >= SHORTEST_TTL_MS && ttlMs <= LONGEST_TTL_MS))
     throw new QuoinError(

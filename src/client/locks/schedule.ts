@@ -81,7 +81,7 @@ export class Schedule implements ScheduledJob {
     job: Job,
     options: ScheduleOptions = {},
   ) {
-    OPTIONS.check(options, locks.isStrict);
+    OPTIONS.check(options);
     const { runs = 'at-least-once', timeZone = 'UTC', signal } = options;
     if (runs !== 'at-least-once' && runs !== 'at-most-once')
       throw new QuoinError('WRONG_ARGUMENTS', 'runs must be at-least-once or at-most-once');

@@ -75,7 +75,7 @@ export class NearBucket extends BucketHandle {
   }
 
   override async getEntry(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
-    checkBucketOptions('get', options, this.isStrict);
+    checkBucketOptions('get', options);
     const { r, signal } = options;
     // Pass the call on, so that the node rejects `r` and explains why.
     if (r !== undefined) return await this.#source.getEntry(key, options);
@@ -131,7 +131,6 @@ export class NearBucket extends BucketHandle {
       name: this.name,
       storeIdentity: this.storeIdentity,
       clock: this.clock,
-      isStrict: this.isStrict,
       getEntry: (key: Bytes, reading?: ReadOptions) => this.#source.getEntry(key, reading),
       entries: this.#source.entries.bind(this.#source),
       runCommand: this.#source.runCommand.bind(this.#source),

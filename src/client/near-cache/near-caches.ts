@@ -19,7 +19,7 @@ export class NearCaches {
 
   /** Returns the bucket with a near cache, if the options ask for one. Throws WRONG_ARGUMENTS. */
   getHandle(bucket: BucketHandle, options: HandleOptions | undefined): Bucket {
-    const wanted = parseNearCacheOptions(options, bucket.isStrict);
+    const wanted = parseNearCacheOptions(options);
     if (wanted === undefined) return bucket;
     const { maxStalenessMs, maxBytes } = wanted;
     let shared = this.#byBucket.get(bucket.name);

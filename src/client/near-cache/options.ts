@@ -33,16 +33,13 @@ function checked(name: keyof NearCacheOptions, value: number, least: number): nu
 }
 
 /** Returns undefined if the handle has no near cache. Throws WRONG_ARGUMENTS. */
-export function parseNearCacheOptions(
-  options: HandleOptions | undefined,
-  isStrict: boolean,
-): NearCacheSettings | undefined {
-  HANDLE_OPTIONS.check(options, isStrict);
+export function parseNearCacheOptions(options: HandleOptions | undefined): NearCacheSettings | undefined {
+  HANDLE_OPTIONS.check(options);
   const chosen = options?.nearCache;
   if (chosen === undefined) return undefined;
   if (typeof chosen !== 'object' || chosen === null)
     throw new QuoinError('WRONG_ARGUMENTS', 'nearCache must be an object, such as { maxStalenessMs: 1000 }');
-  CACHE_OPTIONS.check(chosen, isStrict);
+  CACHE_OPTIONS.check(chosen);
   const { maxStalenessMs = 1000, maxBytes = 64 * 1024 * 1024 } = chosen;
   return {
     maxStalenessMs: checked('maxStalenessMs', maxStalenessMs, MIN_STALENESS_MS),

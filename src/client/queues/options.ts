@@ -52,8 +52,8 @@ function parseDuration(name: string, valueMs: number): number {
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a number of milliseconds up to ${MAX_DELAY_MS}`);
 }
 
-export function parseJobPolicy(options: QueueOptions | undefined, isStrict = false): JobPolicy {
-  QUEUE_OPTIONS.check(options, isStrict);
+export function parseJobPolicy(options: QueueOptions | undefined): JobPolicy {
+  QUEUE_OPTIONS.check(options);
   const { timeoutMs, whenInvalid = 'dead' } = options ?? {};
   if (whenInvalid !== 'dead' && whenInvalid !== 'wait')
     throw new QuoinError('WRONG_ARGUMENTS', "whenInvalid must be 'dead' or 'wait'");
@@ -78,8 +78,8 @@ export function checkJobId(id: string): string {
   );
 }
 
-export function parseJobDelay(options: AddJobOptions | undefined, isStrict = false): number {
-  ADD_OPTIONS.check(options, isStrict);
+export function parseJobDelay(options: AddJobOptions | undefined): number {
+  ADD_OPTIONS.check(options);
   return parseDuration('delayMs', options?.delayMs ?? 0);
 }
 
@@ -91,20 +91,20 @@ export function parseJobReplacement(options: AddJobOptions | undefined): boolean
 
 export function parseJobStates(options: JobListOptions | undefined): readonly JobState[] {
   // A loop may delete what it lists, so a mistyped argument must not list the jobs of other states.
-  LIST_OPTIONS.check(options, true);
+  LIST_OPTIONS.check(options);
   const state = options?.state;
   if (state === undefined) return LIVE_JOB_STATES;
   if (state === 'dead' || LIVE_JOB_STATES.includes(state)) return [state];
   throw new QuoinError('WRONG_ARGUMENTS', "state must be 'ready', 'running', 'delayed' or 'dead'");
 }
 
-export function parseConcurrency(options: WorkOptions | undefined, isStrict = false): number {
-  WORK_OPTIONS.check(options, isStrict);
+export function parseConcurrency(options: WorkOptions | undefined): number {
+  WORK_OPTIONS.check(options);
   if (options?.onError !== undefined) checkCallback('onError', options.onError);
   return checkWhole('concurrency', options?.concurrency ?? 1, 1, 1000);
 }
 
-export function parseStopWait(options: { readonly waitMs?: number } | undefined, isStrict = false): number {
-  STOP_OPTIONS.check(options, isStrict);
+export function parseStopWait(options: { readonly waitMs?: number } | undefined): number {
+  STOP_OPTIONS.check(options);
   return parseDuration('waitMs', Math.min(options?.waitMs ?? 30_000, LONGEST_TIMER_MS));
 }

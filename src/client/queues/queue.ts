@@ -74,7 +74,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   ) {
     this.name = checkStructureName('a queue', name);
     this.bucketName = bucket.name;
-    this.#jobs = new JobStore(bucket, name, parseJobPolicy(options, bucket.isStrict));
+    this.#jobs = new JobStore(bucket, name, parseJobPolicy(options));
     this.#format = new JsonFormat(
       schema,
       {
@@ -98,7 +98,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
       },
       delete: async (id, options?: ChangeOptions) => {
         rejectOwnToken(options);
-        checkBucketOptions('a queue', options, this.#jobs.bucket.isStrict);
+        checkBucketOptions('a queue', options);
         checkJobId(id);
         return await buffer.runInSequence(() => this.#jobs.remove(buffer, id));
       },
@@ -110,7 +110,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     value: Input,
     options: AddJobOptions | undefined,
   ): (buffer: TransactionBuffer) => Promise<string | undefined> {
-    const delayMs = parseJobDelay(options, this.#jobs.bucket.isStrict);
+    const delayMs = parseJobDelay(options);
     const replaces = parseJobReplacement(options);
     const givenId = options?.id;
     const id = givenId === undefined ? this.#jobs.bucket.clock.runtime.createUniqueId() : checkJobId(givenId);
@@ -130,7 +130,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
 
   work(handler: (job: RunningJob<Value>) => unknown, options?: WorkOptions): QueueWorker {
     checkCallback('the handler of a queue', handler);
-    const concurrency = parseConcurrency(options, this.#jobs.bucket.isStrict);
+    const concurrency = parseConcurrency(options);
     const { closing } = this.#jobs.bucket.lockQueues;
     closing?.throwIfAborted();
     const warnOfError = createErrorWarning(this.#jobs);
@@ -181,7 +181,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   }
 
   #withOptions(options: ChangeOptions | undefined): JobStore {
-    checkBucketOptions('a queue', options, this.#jobs.bucket.isStrict);
+    checkBucketOptions('a queue', options);
     return new JobStore(this.#jobs.bucket, this.name, this.#jobs.policy, options);
   }
 

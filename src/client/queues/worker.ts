@@ -97,7 +97,7 @@ export class JobWorker<Value> implements QueueWorker {
   }
 
   async stop(options?: { readonly waitMs?: number }): Promise<void> {
-    const waitMs = parseStopWait(options, this.#jobs.bucket.isStrict);
+    const waitMs = parseStopWait(options);
     this.#stopping.abort();
     const drained = this.#drain();
     await this.#waitAtMost(drained, waitMs, this.#halting.signal);

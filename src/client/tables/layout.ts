@@ -98,8 +98,6 @@ export class TableLayout {
   readonly indexes: readonly IndexDefinition[];
   /** The fields of the primary key and of the declared indexes. */
   readonly indexedFields: readonly string[];
-  /** Whether an option without effect is an error instead of a warning. */
-  readonly isStrict: boolean;
   readonly catalogKey: string;
   readonly rowPrefix: string;
   /** It is as long as that of rows, so the key of a mark fits wherever its row's does. */
@@ -111,9 +109,8 @@ export class TableLayout {
   #version: number | undefined;
 
   /** Throws WRONG_ARGUMENTS. */
-  constructor(name: string, options: TableDeclaration, isStrict = false, defaultVersion?: number) {
-    OPTIONS.check(options, isStrict);
-    this.isStrict = isStrict;
+  constructor(name: string, options: TableDeclaration, defaultVersion?: number) {
+    OPTIONS.check(options);
     this.name = checkStructureName('a table', name);
     this.key = checkFields('the key of a table', options?.key);
     this.indexes = [...parseIndexes(options.unique, true), ...parseIndexes(options.indexes, false)];

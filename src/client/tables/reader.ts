@@ -95,13 +95,13 @@ export class TableReader {
   }
 
   async get(key: unknown, options: CallOptions | undefined): Promise<object | undefined> {
-    checkBucketOptions('a table', options, this.#layout.isStrict);
+    checkBucketOptions('a table', options);
     return await this.#readRow(encodeWholeTuple(this.#layout.key, key), options?.signal);
   }
 
   /** All keys are checked before the first is read. */
   async getMany(keys: Iterable<unknown>, options: CallOptions | undefined): Promise<(object | undefined)[]> {
-    checkBucketOptions('a table', options, this.#layout.isStrict);
+    checkBucketOptions('a table', options);
     const ids = toCheckedArray(keys).map((key) => encodeWholeTuple(this.#layout.key, key));
     const rows: (object | undefined)[] = [];
     while (rows.length < ids.length) {
@@ -121,7 +121,7 @@ export class TableReader {
     values: unknown,
     options: CallOptions | undefined,
   ): Promise<object | undefined> {
-    checkBucketOptions('a table', options, this.#layout.isStrict);
+    checkBucketOptions('a table', options);
     if (!index.isUnique)
       throw new QuoinError('WRONG_ARGUMENTS', `index '${index.name}' is not unique; read it with entries`);
     const signal = options?.signal;
@@ -181,7 +181,7 @@ export class TableReader {
 
   /** One more row than the limit is looked for, but not decoded, so that the last page is known to be the last. */
   async page(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<RowPage<object>> {
-    checkBucketOptions('table.page', options, this.#layout.isStrict);
+    checkBucketOptions('table.page', options);
     const limit = checkLimit(options.limit ?? DEFAULT_PAGE_ROWS);
     const { filter, ...range } = options as UncheckedRowRange & { filter?: (row: object) => unknown };
     if (filter !== undefined) checkCallback('filter', filter);
@@ -232,7 +232,7 @@ export class TableReader {
     options: UncheckedRowRange,
     purpose: 'read' | 'count' | 'clear',
   ) {
-    checkBucketOptions('table.entries', options, this.#layout.isStrict);
+    checkBucketOptions('table.entries', options);
     const base = index === undefined ? this.#layout.rowPrefix : this.#layout.toIndexPrefix(index.name);
     const { scan, bounds } = parseRowRange(base, index?.fields ?? this.#layout.key, options);
     let pages =

@@ -29,7 +29,6 @@ import type {
 
 export interface BufferedCollection {
   readonly key: Buffer;
-  readonly isStrict: boolean | undefined;
   /**
    * `args` are the arguments after the key. Without any, nothing is written. A strict handle rejects unknown `options`, such as an
    * expiry that the element would never get.
@@ -44,12 +43,11 @@ function rejectWrite(): never {
 }
 
 export function openBufferedCollection(buffer: TransactionBuffer, key: Buffer): BufferedCollection {
-  const { clock, isStrict } = buffer.source;
+  const { clock } = buffer.source;
   return {
     key,
-    isStrict,
     write(name, args, options) {
-      if (isStrict === true) checkCollectionOptions(name, options, true);
+      checkCollectionOptions(name, options);
       buffer.addCommand(key, name, args);
     },
     openReader() {
@@ -57,7 +55,6 @@ export function openBufferedCollection(buffer: TransactionBuffer, key: Buffer): 
       return new CollectionKey(
         {
           clock,
-          isStrict,
           runCommand(command, options) {
             options?.signal?.throwIfAborted();
             return buffer.readCollection(command, requests++ > 0);
@@ -118,7 +115,7 @@ export function bufferHash<Input, Value>(
       write('HINCRBY', [copyToBuffer(field), String(checkIncrement(by))], options),
     delete: (...field) => write('HDEL', [copyToBuffer(takeSingle(field))]),
     deleteMany: (fields) => write('HDEL', toCheckedArray(fields).map(copyToBuffer)),
-    json: (schema, options) => bufferHash(target, new JsonCodec(key, schema, options, target.isStrict)),
+    json: (schema, options) => bufferHash(target, new JsonCodec(key, schema, options)),
   };
 }
 
@@ -143,7 +140,7 @@ export function bufferList<Input, Value>(
       write('LSET', [toIntegerArg('an index', index), encode(value)], options),
     trim: (start, end) => write('LTRIM', toSliceArgs(start, end)),
     remove: (...value) => write('LREM', ['0', encode(takeSingle(value))]),
-    json: (schema, options) => bufferList(target, new JsonCodec(key, schema, options, target.isStrict)),
+    json: (schema, options) => bufferList(target, new JsonCodec(key, schema, options)),
   };
 }
 
@@ -193,15 +190,15 @@ export function bufferStream<Input, Value>(
     ...pickReads(() => new BucketStream(target.openReader(), codec), ['length', 'get', 'lastId', 'entries']),
     bytes: () => bufferStream(target, BYTES_CODEC),
     add: (fields, options = {}) => {
-      checkCollectionOptions('XADD', options, target.isStrict);
+      checkCollectionOptions('XADD', options);
       write('XADD', toAddArgs(fields, options, codec));
     },
     delete: (...id) => write('XDEL', [toIdArg(takeSingle(id))]),
     deleteMany: (ids) => write('XDEL', toCheckedArray(ids).map(toIdArg)),
     trim: (options = {}) => {
-      checkCollectionOptions('XTRIM', options, target.isStrict);
+      checkCollectionOptions('XTRIM', options);
       write('XTRIM', toTrimArgs(options));
     },
-    json: (schema, options) => bufferStream(target, new JsonCodec(key, schema, options, target.isStrict)),
+    json: (schema, options) => bufferStream(target, new JsonCodec(key, schema, options)),
   };
 }

@@ -65,7 +65,6 @@ function createHandle<Input, Output>(
   buffer: TransactionBuffer,
   format: ValueFormat<Input, Output>,
 ): JsonTransaction<Input, Output> {
-  const { isStrict } = buffer.source;
   const getEntry = async (key: Bytes): Promise<TransactionEntry<Output> | undefined> => {
     const entry = await buffer.read(key);
     return entry && { ...entry, value: await format.decode(key, entry.value) };
@@ -84,7 +83,7 @@ function createHandle<Input, Output>(
     has: async (key) => await buffer.has(key),
     entries: (options = {}) =>
       decodePages(() => {
-        checkBucketOptions('tx.entries', options, isStrict);
+        checkBucketOptions('tx.entries', options);
         return {
           pages: listValues(options),
           decode: async (entry) => ({ ...entry, value: await format.decode(entry.keyBytes, entry.value) }),
@@ -95,17 +94,16 @@ function createHandle<Input, Output>(
       }),
     touch: (key, ttlMs) => buffer.touch(key, checkTtl(ttlMs)),
     set: (key, value, options) => {
-      checkBucketOptions('tx.set', options, isStrict);
+      checkBucketOptions('tx.set', options);
       const ttlMs = parseKeptTtl(options);
       buffer.set(key, format.encode(key, value), ttlMs);
     },
     delete: (key) => buffer.delete(key),
     increment: (key, by = 1, options = {}) => {
-      checkBucketOptions('tx.increment', options, isStrict);
+      checkBucketOptions('tx.increment', options);
       return buffer.increment(key, checkIncrement(by), parseTtl(options));
     },
-    json: (schema, options) =>
-      createHandle(buffer, toValueFormat(createJsonFormat(schema, options, isStrict))),
+    json: (schema, options) => createHandle(buffer, toValueFormat(createJsonFormat(schema, options))),
     table: (table) => joinStructure('table', table, buffer),
     queue: (queue) => joinStructure('queue', queue, buffer),
     hash: (key) => bufferHash(toCollection(key), TEXT_CODEC),

@@ -247,7 +247,7 @@ export function runTransaction<Result>(
   work: TransactionWork<Result>,
   options: ChangeOptions,
 ): Promise<Result> {
-  checkBucketOptions('transaction', options, bucket.isStrict);
+  checkBucketOptions('transaction', options);
   checkCallback('the work of a transaction', work);
   return new TransactionRunner(bucket, work, options).run();
 }

@@ -11,7 +11,7 @@ import {
 
 export interface TransactionSource
   extends Pick<Bucket, 'name' | 'getEntry' | 'entries'>,
-    Pick<CollectionCommandRunner, 'clock' | 'isStrict' | 'runCommand'> {
+    Pick<CollectionCommandRunner, 'clock' | 'runCommand'> {
   /** All handles of one store have the same object here. */
   readonly storeIdentity: object;
 }

@@ -41,7 +41,7 @@ function hasBackup(store: Store): store is OpenedStore {
  */
 export class Quoin extends BaseQuoin implements OpenedStore {
   constructor(urlOrDirectory: string | URL, options: OpenOptions = {}) {
-    OPTIONS.check(options, true);
+    OPTIONS.check(options);
     const own = { ...options };
     // A later `process.chdir` must not change which store the first call opens.
     const workingDirectory = process.cwd();
