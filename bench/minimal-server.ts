@@ -76,7 +76,7 @@ type Receive = (socket: Socket, text: string) => number;
 const encodeMessage = (index: number, body = ''): string => `${index} ${body.length}\n${body}`;
 
 function parseMessages(text: string, onMessage: (index: number, body: string) => void): number {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const [space, lineEnd] = [text.indexOf(' ', at), text.indexOf('\n', at)];
     const end = lineEnd + 1 + Number(text.slice(space + 1, lineEnd));
     if (lineEnd < 0 || end > text.length) return at;
@@ -106,7 +106,7 @@ function listen(port: number, receive: Receive, onSocket?: (socket: Socket) => v
 }
 
 function applyEntry(entry: string): void {
-  for (let at = 0; at < entry.length; ) {
+  for (let at = 0; at < entry.length;) {
     at = parseCommand(entry, at);
     data.set(args[1]!, args[2]!);
   }

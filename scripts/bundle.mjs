@@ -128,7 +128,7 @@ const SHARED = {
   bundle: true,
   platform: 'node',
   format: 'esm',
-  target: 'node20',
+  target: 'node26',
   inject: ['scripts/node-globals.mjs'],
   external: Object.keys({ ...dependencies, ...peerDependencies }),
   // Packages in the older module format ask for Node's own modules by `require`, which ES modules do not have.

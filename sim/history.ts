@@ -4,14 +4,7 @@
  */
 
 export type OperationKind =
-  | 'get'
-  | 'set'
-  | 'delete'
-  | 'increment'
-  | 'append'
-  | 'set-if-absent'
-  | 'get-and-set'
-  | 'compare-and-set';
+  'get' | 'set' | 'delete' | 'increment' | 'append' | 'set-if-absent' | 'get-and-set' | 'compare-and-set';
 
 /**
  * The result of an operation. `get` and `get-and-set`: the value (null: absent). `set`: nothing. `delete`, `set-if-absent` and

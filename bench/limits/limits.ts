@@ -30,7 +30,7 @@ async function repeat(
   work: () => Promise<void> | void,
 ): Promise<LimitFigures> {
   const times: number[] = [];
-  for (const end = performance.now() + durationMs; performance.now() < end; ) {
+  for (const end = performance.now() + durationMs; performance.now() < end;) {
     const started = performance.now();
     await work();
     times.push(performance.now() - started);

@@ -125,7 +125,7 @@ export async function withChanges<T>(
   const change = async (): Promise<void> => {
     // The next pipeline does not wait for the replies, so a slow server gets as many writes as a fast one.
     const pipelines: Promise<unknown>[] = [];
-    for (let dueMs = performance.now(); !done.signal.aborted; ) {
+    for (let dueMs = performance.now(); !done.signal.aborted;) {
       const commands = Array.from({ length: WRITES_PER_PIPELINE }, buildChange).flat();
       const replies = Promise.all(commands.map((args) => client.command(...args)));
       replies.catch(() => done.abort());

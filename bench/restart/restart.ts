@@ -105,7 +105,7 @@ async function measureSize(run: Run, node: StoredNode, keys: number): Promise<Re
   await cp(node.dataDirectory, killed, { recursive: true });
   await syncFiles(killed);
   const rounds: RestartRound[] = [];
-  for (const needsMore = limitRounds(run); needsMore(rounds.length); ) {
+  for (const needsMore = limitRounds(run); needsMore(rounds.length);) {
     if (rounds.length > 0) {
       await rm(node.dataDirectory, { recursive: true });
       await cp(killed, node.dataDirectory, { recursive: true });

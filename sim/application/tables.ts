@@ -284,7 +284,7 @@ export class TableApplication implements Application {
     );
     const rows: UserRow[] = [];
     let after: { after?: string } = {};
-    for (let limit = PAGE_ROWS, count = limit; count === limit && rows.length <= this.#model.rows.length; ) {
+    for (let limit = PAGE_ROWS, count = limit; count === limit && rows.length <= this.#model.rows.length;) {
       count = 0;
       limit *= rows.length === 0 ? 1 : 2;
       for await (const { value, position } of users

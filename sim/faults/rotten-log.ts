@@ -39,7 +39,7 @@ export function rot(
     if (batch === undefined || batchEnd(bytes, at, batch.lengthBytes) === -1) return changed;
     if (batch.sequence > lastBatch) return changed;
     at += BATCH_HEADER_BYTES;
-    for (const end = at + batch.lengthBytes; at < end; ) {
+    for (const end = at + batch.lengthBytes; at < end;) {
       const length = 8 + bytes.readUInt32LE(at);
       const [group, index] = [bytes.readUInt32LE(at + 8), readU64(bytes, at + 13)];
       const assignedNode = group === JOURNAL ? (index % nodes === 0 ? 0 : -1) : (group + index) % nodes;
@@ -68,7 +68,7 @@ function findLastBatch({ files }: DiskImage): number {
   let last = 0;
   for (const { bytes } of files.filter(isSegment)) {
     const salt = decodeSegmentHeader(bytes)?.salt;
-    for (let at = SEGMENT_HEADER_BYTES; salt !== undefined && at !== -1; ) {
+    for (let at = SEGMENT_HEADER_BYTES; salt !== undefined && at !== -1;) {
       const batch = readBatchHeader(bytes, at, salt);
       at = batch === undefined ? -1 : batchEnd(bytes, at, batch.lengthBytes);
       if (at !== -1) last = Math.max(last, batch!.sequence);

@@ -115,14 +115,7 @@ export type CommandScope = 'keys' | 'cursor' | 'all-groups' | 'connection';
  * - `control`: only for the logs of groups.
  */
 export type EventualUse =
-  | 'read'
-  | 'write'
-  | 'scan'
-  | 'flush'
-  | 'read-modify-write'
-  | 'joint-read'
-  | 'collection'
-  | 'control';
+  'read' | 'write' | 'scan' | 'flush' | 'read-modify-write' | 'joint-read' | 'collection' | 'control';
 
 /** What a user's key pattern must allow: `%R~` allows reading, `%W~` writing. `none`: the reply does not depend on the value. */
 export type KeyAccess = 'none' | 'read' | 'write' | 'both';

@@ -162,7 +162,7 @@ export class NodeRunner {
   }
 
   async #serveUntilEnd(): Promise<void> {
-    for (let configuration: NodeConfiguration | undefined = this.#configuration; ; ) {
+    for (let configuration: NodeConfiguration | undefined = this.#configuration; ;) {
       try {
         await this.#serve(configuration);
         return;

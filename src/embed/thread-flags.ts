@@ -50,7 +50,7 @@ export function startWithoutPreloads<Thread>(start: (options: ThreadOptions) => 
     return sizeMb === undefined ? [] : [`--${name}=${sizeMb}`];
   });
   const env = { ...process.env, NODE_OPTIONS: heapFlags.join(' ') };
-  for (let flags = listThreadFlags(process.env.NODE_OPTIONS ?? '', process.execArgv); ; ) {
+  for (let flags = listThreadFlags(process.env.NODE_OPTIONS ?? '', process.execArgv); ;) {
     try {
       return start({ execArgv: flags.flat(), env });
     } catch (error) {

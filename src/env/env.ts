@@ -204,13 +204,7 @@ export interface DirectoryLock {
  * the host name has no address. `untrusted`: its certificate is not accepted.
  */
 export type LinkCloseReason =
-  | 'refused'
-  | 'closed'
-  | 'reset'
-  | 'unreachable'
-  | 'unresolved'
-  | 'rejected'
-  | 'untrusted';
+  'refused' | 'closed' | 'reset' | 'unreachable' | 'unresolved' | 'rejected' | 'untrusted';
 
 /** Events that a link reports to its owner. None comes after `onClose`. */
 export interface LinkEvents {

@@ -110,7 +110,7 @@ export function* readPackedMembers(
 ): Generator<Reply, undefined> {
   const isPaired = hasPairs(shape);
   for (const chunk of chunks)
-    for (const reader = new ByteReader(chunk); reader.remainingBytes > 0; )
+    for (const reader = new ByteReader(chunk); reader.remainingBytes > 0;)
       yield isPaired ? [read(reader), read(reader)] : read(reader);
 }
 

@@ -117,7 +117,7 @@ class MemberAssigner {
    * closer each time.
    */
   #rebalance(): void {
-    for (let changed = true; changed; ) {
+    for (let changed = true; changed;) {
       changed = false;
       const byCount = [...this.#nodes.keys()].sort((left, right) => this.#compareCounts(left, right));
       /**

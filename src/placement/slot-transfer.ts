@@ -78,7 +78,7 @@ class SlotTransfer {
   /** Takes the last slots of the run, and adjacent ones that are available. */
   #take(target: number, { first, length }: Run, count: number): void {
     const start = first + length - count;
-    for (let slot = start; slot < SLOT_COUNT && this.#give(slot, target); ) slot++;
-    for (let slot = start - 1; slot >= 0 && this.#give(slot, target); ) slot--;
+    for (let slot = start; slot < SLOT_COUNT && this.#give(slot, target);) slot++;
+    for (let slot = start - 1; slot >= 0 && this.#give(slot, target);) slot--;
   }
 }

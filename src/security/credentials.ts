@@ -29,7 +29,7 @@ const isSelfIssued = (certificate: X509Certificate): boolean =>
 /** The certificate and its issuers, as far as they are known. */
 function buildChain(certificate: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
   const chain = [certificate];
-  for (let last = certificate; !isSelfIssued(last); ) {
+  for (let last = certificate; !isSelfIssued(last);) {
     const issuer = known.find(
       (one) => !chain.includes(one) && last.checkIssued(one) && last.verify(one.publicKey),
     );

@@ -111,7 +111,7 @@ function readRegisters(sketches: Iterable<Buffer>): Uint8Array {
 /** Returns the bytes of the runs, or undefined when the registers need the dense encoding. */
 function encodeRuns(registers: Uint8Array): number[] | undefined {
   const runs: number[] = [];
-  for (let index = 0; index < REGISTERS; ) {
+  for (let index = 0; index < REGISTERS;) {
     const value = registers[index]!;
     if (value > MAX_SPARSE_VALUE) return undefined;
     const limit = value === 0 ? REGISTERS : Math.min(REGISTERS, index + MAX_VALUE_RUN);

@@ -88,7 +88,7 @@ export class GroupState implements GroupLog {
     invariant(from > table.base && to <= table.last + 1, 'entries outside the retained ones are read');
     const found: LogEntry[] = [];
     let bytes = 0;
-    for (let index = from; index < to; ) {
+    for (let index = from; index < to;) {
       const size = table.payloadBytes(index);
       if (found.length > 0 && bytes + size > maxBytes) break;
       const cached = table.cached(index);

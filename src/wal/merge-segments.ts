@@ -59,7 +59,7 @@ export function mergeSegments(one: Buffer, other: Buffer): MergedSegment | undef
 }
 
 function mergeRecords(merged: Buffer, one: Buffer, other: Buffer, start: number, end: number): void {
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const ends = [one, other].map((bytes) => (end <= bytes.length ? recordEnd(bytes, at, end) : -1));
     const next = Math.max(...ends);
     if (next === -1) {

@@ -178,7 +178,7 @@ function scanSegment(
     const header = readBatchHeader(bytes, position, salt);
     const end = header?.sequence === sequence ? batchEnd(bytes, position, header.lengthBytes) : -1;
     if (header !== undefined && end !== -1) {
-      for (let at = position + BATCH_HEADER_BYTES; at < end; ) {
+      for (let at = position + BATCH_HEADER_BYTES; at < end;) {
         const next = at + 8 + bytes.readUInt32LE(at);
         const problem = replay.apply(number, bytes, at, next);
         if (problem !== undefined) throw damaged(path, at, problem);

@@ -196,7 +196,7 @@ export class Salvage {
 
   #scanBatches(segment: ScannedSegment): void {
     const { path, bytes, salt } = segment;
-    for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
+    for (let at = SEGMENT_HEADER_BYTES; at < bytes.length;) {
       const header = readBatchHeader(bytes, at, salt);
       const end = header === undefined ? -1 : at + BATCH_HEADER_BYTES + header.lengthBytes;
       if (header !== undefined && end <= bytes.length) {
@@ -252,7 +252,7 @@ export class Salvage {
   #records(segment: ScannedSegment, start: number, end: number, mayEndEarlier = false): void {
     const { path, bytes } = segment;
     this.#savedInBatch.clear();
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const next = recordEnd(bytes, at, end);
       if (next !== -1) {
         this.#apply(segment, at, next);

@@ -35,7 +35,7 @@ export function firstNonZero(bytes: Buffer, start: number): number {
 export function batchEnd(bytes: Buffer, position: number, lengthBytes: number): number {
   const end = position + BATCH_HEADER_BYTES + lengthBytes;
   if (end > bytes.length) return -1;
-  for (let at = position + BATCH_HEADER_BYTES; at < end; ) {
+  for (let at = position + BATCH_HEADER_BYTES; at < end;) {
     at = recordEnd(bytes, at, end);
     if (at === -1) return -1;
   }
@@ -77,7 +77,7 @@ export function skipDamage(
   start: number,
   end: number,
 ): { readonly resumesAt: number; readonly records: number } {
-  for (let at = start; at + RECORD_HEADER_BYTES <= end; ) {
+  for (let at = start; at + RECORD_HEADER_BYTES <= end;) {
     const length = bytes.readUInt32LE(at);
     if (length < RECORD_HEADER_BYTES - RECORD_PREFIX_BYTES || length > end - at - RECORD_PREFIX_BYTES) break;
     at += RECORD_PREFIX_BYTES + length;

@@ -41,7 +41,7 @@ describe('Between the loop iterations of the Redis-protocol server', () => {
   /** Serves this number of clients, one after the other, for some seconds. */
   async function serve(clientCount: number, perTurn: number, turnMs = 0.2): Promise<void> {
     const untilMs = machine.clockMs + 4000;
-    for (let next = 0; machine.clockMs < untilMs; ) {
+    for (let next = 0; machine.clockMs < untilMs;) {
       for (let i = 0; i < perTurn; i++) spacing.noteServed(clients[next++ % clientCount]!);
       machine.pass(turnMs);
       spacing.endIteration();

@@ -1,5 +1,5 @@
 /** The binary writer and reader: values round-trip, and malformed input is rejected. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter, DecodeError, varintBytes } from '../../src/base/encoding/bytes.js';
 

@@ -1,5 +1,5 @@
 /** Codecs built from field tables: values round-trip, and malformed input is rejected. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, DecodeError } from '../../src/base/encoding/bytes.js';
 import {

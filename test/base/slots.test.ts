@@ -1,5 +1,5 @@
 /** Checks slots and key hashes against Redis 7 (`CLUSTER KEYSLOT`) and the published hash functions. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   computeKeyHash,

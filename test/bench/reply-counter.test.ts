@@ -1,5 +1,5 @@
 /** The load generator's reply counter, with input whole, byte by byte, and in arbitrary chunks. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ReplyCounter } from '../../bench/load/reply-counter.js';
 

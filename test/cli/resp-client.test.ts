@@ -1,5 +1,5 @@
 import { createServer, type Server, type Socket } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
@@ -58,7 +58,7 @@ describe('the reply reader', () => {
           expect(read(bytes).map(plain)).toEqual(expected);
           expect(read(...[...bytes].map((byte) => Buffer.from([byte]))).map(plain)).toEqual(expected);
           const chunks: Buffer[] = [];
-          for (let at = 0; at < bytes.length; ) {
+          for (let at = 0; at < bytes.length;) {
             const size = cuts.next().value ?? 1;
             chunks.push(bytes.subarray(at, at + size));
             at += size;

@@ -2,7 +2,7 @@
  * Commands of typed handles with lost replies, missing rights and concurrent writers, and the same commands as other clients send
  * them.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import type { BucketHandle } from '../../src/client/bucket/bucket-handle.js';

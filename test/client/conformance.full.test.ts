@@ -1,5 +1,5 @@
 /** The guarantees of a bucket handle, over every transport. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { computeSlot } from '../../src/base/slots.js';
 import type { Bucket, EntriesOptions } from '../../src/client/bucket/bucket.js';

@@ -1,5 +1,5 @@
 /** The client's side of exactly-once writes: what the groups' state machines rely on. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { RequestWriter } from '../../src/client/transport/resp-writer.js';

@@ -1,5 +1,5 @@
 /** Keys and values on the dashboard's page: what is shown, edited and sent are the same bytes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   editableText,

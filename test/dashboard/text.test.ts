@@ -1,5 +1,5 @@
 /** What the page does with text: formatting JSON, editing a value, folding keys and splitting a command. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { splitArguments } from '../../src/dashboard/command-line.js';
 import { Draft } from '../../src/dashboard/draft.js';

@@ -1,5 +1,5 @@
 /** Encoding of calls and responses: they round-trip, and bad packets are rejected. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DecodeError } from '../../src/base/encoding/bytes.js';
 import {

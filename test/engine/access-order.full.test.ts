@@ -2,7 +2,7 @@
  * Checks the access order against a plain list as its model, through writes, reads, removals, memory compaction and a late start
  * of tracking. Also tests eviction in that order.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { computeKeyHash, computeSlot, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';

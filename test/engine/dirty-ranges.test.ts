@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { DirtyRanges } from '../../src/engine/ledger/dirty-ranges.js';

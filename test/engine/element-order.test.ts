@@ -1,5 +1,5 @@
 /** The order of elements when many are added in a batch. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { ElementOrder } from '../../src/engine/key-order/element-order.js';
 import { KeyBatch } from '../../src/engine/key-order/key-batch.js';

@@ -1,6 +1,6 @@
 /** The order of keys that engines keep for buckets whose keys live together. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SimulatedDiskContents } from '../../sim/env/disk-store.js';
 import { getKeyMapping } from '../../src/base/key-mapping.js';

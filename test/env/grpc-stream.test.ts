@@ -8,7 +8,7 @@ import {
   type ServiceClientConstructor,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { DecodeError } from '../../src/base/encoding/bytes.js';
 import { encodeFrame } from '../../src/env/real/frame-codec.js';

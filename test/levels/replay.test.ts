@@ -19,7 +19,7 @@ const findLevels = (pattern: RegExp): number[] =>
 
 function listCommands(payload: Buffer): string[][] {
   const commands: string[][] = [];
-  for (const cursor = new BatchCursor(payload); cursor.next(); )
+  for (const cursor = new BatchCursor(payload); cursor.next();)
     commands.push([
       commandById(cursor.commandId)?.name ?? '?',
       ...cursor.args.map((each) => each.toString('latin1')),

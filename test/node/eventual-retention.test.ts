@@ -106,7 +106,7 @@ describe('an eventual bucket with a bound of memory', () => {
     const nodes = await nodesWith(world, { maxMemoryBytes: MIB });
     const value = Buffer.alloc(1000, 'v');
     let written = 0;
-    for (let isFull = false; !isFull; ) {
+    for (let isFull = false; !isFull;) {
       const commands = Array.from({ length: 50 }, () => ['SET', `k${written++}`, value]);
       const replies = await burst(world, nodes[0]!, commands, { w: 3 });
       isFull = replies.includes(OOM);

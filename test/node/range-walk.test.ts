@@ -96,7 +96,7 @@ describe('the keys of several groups', () => {
     for (const [index, size] of sizes.entries()) machine.run('SET', `large:${index}`, Buffer.alloc(size));
     const pages: number[] = [];
     let range = toKeyRange({});
-    for (let next: Buffer | undefined = range.from; next !== undefined; ) {
+    for (let next: Buffer | undefined = range.from; next !== undefined;) {
       range = restOfRange(range, next, false);
       const page = await pageOf(groups, range);
       pages.push(page.entries.length);

@@ -1,5 +1,5 @@
 /** The order of one client's reads, with replies at chosen positions. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ErrorReply, type Reply } from '../../src/keyspace/reply.js';
 import { ReadOrder } from '../../src/node/routing/read-order.js';

@@ -298,7 +298,7 @@ describe('introductions', () => {
       const [out, into] = [sender.link('n2'), receiver.env.network.connect()];
       out.open();
       const said: Hello[] = [];
-      for (let sent = 0, heard = 0; sent < out.sent.length || heard < into.sent.length; ) {
+      for (let sent = 0, heard = 0; sent < out.sent.length || heard < into.sent.length;) {
         const [from, to, at] = sent < out.sent.length ? [out, into, sent++] : [into, out, heard++];
         said.push(...hellosIn([from.sent[at]!]));
         to.deliver(from.sent[at]!);

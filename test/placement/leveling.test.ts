@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';

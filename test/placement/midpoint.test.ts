@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import { ownedRanges } from '../../src/cluster/map-codec.js';

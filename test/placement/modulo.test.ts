@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import { computeShard, listShardMoves, modulo } from '../../src/placement/modulo.js';

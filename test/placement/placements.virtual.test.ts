@@ -1,5 +1,5 @@
 /** Invariants that hold for every placement strategy. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';

@@ -1,5 +1,5 @@
 /** Helpers that create nodes for placements and inspect the results. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { Placed, PlacedNode, Placement } from '../../src/placement/placement.js';
 

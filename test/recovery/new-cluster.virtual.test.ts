@@ -222,7 +222,7 @@ test('keeps a slot at each stage of its migration', async () => {
     images.push(world.image(0));
     counts.push(count);
   };
-  for (let afterMove = 0; afterMove < 2; ) {
+  for (let afterMove = 0; afterMove < 2;) {
     count = Number(await world.run(first, ['INCR', 'a']));
     await world.pass(10);
     const untilMs = world.scheduler.nowMs + 400;

@@ -116,7 +116,7 @@ test('a key that comes and goes while its slot is read is no damage', () => {
   for (let i = 0; i < 10; i++) engine.write(`{t}${i}`, 'v'.repeat(100_000));
   const brief = Array.from({ length: 100 }, (_, i) => `{t}brief${i}`);
   const passBatch = (): void => {
-    for (const { reads } = world; world.reads === reads; ) world.pass(20);
+    for (const { reads } = world; world.reads === reads;) world.pass(20);
   };
   passBatch();
   for (const key of brief) engine.write(key, 'v');

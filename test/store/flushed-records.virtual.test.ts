@@ -1,5 +1,5 @@
 /** A flush beside newer records: whatever the sweep has reached, no reader sees a flushed record. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { mergeResponses, readHeldSlots } from '../../src/replication/quorum/slot-reading.js';

@@ -1,5 +1,5 @@
 /** Buckets whose keys live together, in one group's state machine. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { ByteReader } from '../../src/base/encoding/bytes.js';

@@ -29,7 +29,7 @@ function importSlot(source: TestMachine, target: TestMachine, moved = MOVE): voi
 }
 
 function sendRecords(from: TestMachine, to: TestMachine): void {
-  for (const stream = from.machine.transfers.streamSlot(SLOT); !stream.isDone; ) {
+  for (const stream = from.machine.transfers.streamSlot(SLOT); !stream.isDone;) {
     const writer = new PartsWriter();
     stream.write(writer, Number.POSITIVE_INFINITY);
     to.machine.transfers.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));

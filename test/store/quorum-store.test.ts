@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { computeSlot, KEY_HASH_END } from '../../src/base/slots.js';
 import { RecordStore } from '../../src/engine/memory/record-store.js';

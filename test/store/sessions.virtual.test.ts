@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';

@@ -115,7 +115,7 @@ describe('elements that another group of the node has written first', () => {
     ['before the log has opened the bucket', [], []],
   ])('are replaced when their slot is imported %s', (_how, buckets, sections) => {
     const { owner, target } = createLaggingNode(buckets);
-    for (const stream = owner.machine.transfers.streamSlot(SLOT, sections); !stream.isDone; ) {
+    for (const stream = owner.machine.transfers.streamSlot(SLOT, sections); !stream.isDone;) {
       const writer = new PartsWriter();
       stream.write(writer, Number.POSITIVE_INFINITY);
       target.machine.transfers.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));

@@ -58,7 +58,7 @@ export async function setup(): Promise<void> {
     outbase: ROOT,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     sourcemap: 'inline',
     logLevel: 'warning',
     write: false,

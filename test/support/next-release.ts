@@ -107,7 +107,7 @@ async function buildInto(folder: string): Promise<void> {
     splitting: true,
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     inject: ['scripts/node-globals.mjs'],
     external: Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }),
     banner: {

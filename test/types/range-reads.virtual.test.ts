@@ -1,5 +1,5 @@
 /** Commands that read ranges of stored collections, whose records may come from the cache of ranges. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { ByteSpan } from '../../src/base/encoding/byte-span.js';
 import { toElementsBucketId } from '../../src/base/key-mapping.js';

@@ -92,7 +92,7 @@ export class Tour {
 
   /** Resolves when the client has done all that it can do before the clock moves or a wait at the node ends. */
   async settle(): Promise<void> {
-    for (let sent = -1; sent < this.#commands.length; ) {
+    for (let sent = -1; sent < this.#commands.length;) {
       sent = this.#openCalls === 0 ? this.#commands.length : -1;
       await this.instance.sleep(POLL_MS);
     }

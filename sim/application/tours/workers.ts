@@ -15,7 +15,7 @@ type Queue = JobQueue<string, string>;
 /** Lets a job run this often, and returns the pause after each run, or the job's state if it is not delayed. */
 async function listPauses(tour: Tour, queue: Queue, worker: QueueWorker, runs: number): Promise<unknown[]> {
   const pauses: unknown[] = [];
-  for (let pauseMs = 0; pauses.length < runs; ) {
+  for (let pauseMs = 0; pauses.length < runs;) {
     tour.clock.advance(pauseMs);
     await worker.idle();
     const job = await queue.get('job');

@@ -16,11 +16,7 @@ type Extent = 'everywhere' | 'in part' | 'nowhere';
 
 /** `available`: all reads and writes work. */
 export type Availability =
-  | 'available'
-  | 'available for some keys only'
-  | 'read-only'
-  | 'write-only'
-  | 'unavailable';
+  'available' | 'available for some keys only' | 'read-only' | 'write-only' | 'unavailable';
 
 export interface BucketAvailability {
   readonly name: string;

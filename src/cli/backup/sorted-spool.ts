@@ -49,7 +49,7 @@ function decodeRecord(encoded: Buffer): SpooledRecord {
 
 function readAt(descriptor: number, position: number, sizeBytes: number): Buffer {
   const bytes = Buffer.allocUnsafe(sizeBytes);
-  for (let at = 0; at < sizeBytes; ) {
+  for (let at = 0; at < sizeBytes;) {
     const readBytes = readSync(descriptor, bytes, at, sizeBytes - at, position + at);
     invariant(readBytes > 0, 'a temporary file of the restore was truncated');
     at += readBytes;
@@ -59,7 +59,7 @@ function readAt(descriptor: number, position: number, sizeBytes: number): Buffer
 
 /** A run is a sequence of blocks: `length u32 | (name bytes | record bytes)*`. */
 function* readRun(descriptor: number, start: number, end: number): Generator<Entry, void> {
-  for (let position = start; position < end; ) {
+  for (let position = start; position < end;) {
     const sizeBytes = readAt(descriptor, position, LENGTH_BYTES).readUInt32LE();
     const reader = new ByteReader(readAt(descriptor, position + LENGTH_BYTES, sizeBytes));
     position += LENGTH_BYTES + sizeBytes;
@@ -156,7 +156,7 @@ export class SortedSpool {
   *drain(): Generator<SpooledRecord, void> {
     const runs = this.#runs.splice(0).map(({ start, end }) => readRun(this.#file!.descriptor, start, end));
     const merged = mergeRuns([...runs, this.#takeSorted()]);
-    for (let next = merged.next(); next.done !== true; ) {
+    for (let next = merged.next(); next.done !== true;) {
       const [name, encoded] = next.value;
       this.pendingBytes -= encoded.length;
       next = merged.next();

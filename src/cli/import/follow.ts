@@ -207,7 +207,7 @@ class FollowSession {
     await this.#listener.copied(result);
     const comparison = new LiveComparison(job, source);
     const writer = targets.createWriter(job.connections.open(job.quoin));
-    for (let passMs = 0, isLast = false; !isLast; ) {
+    for (let passMs = 0, isLast = false; !isLast;) {
       await pause(Math.max(PASS_PAUSE_MS, passMs), this.#stop.signal);
       isLast = this.#stop.signal.aborted;
       const startMs = performance.now();

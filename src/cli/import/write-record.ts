@@ -164,7 +164,7 @@ export class WriteRecord {
 
   /** Yields all entries, page by page. The record may be changed in between. */
   *list(): Generator<(readonly [Buffer, WrittenKey])[], void, undefined> {
-    for (let start: Buffer = NAME_PREFIX; ; ) {
+    for (let start: Buffer = NAME_PREFIX; ;) {
       const page = [...this.#database.getRange({ start, limit: PAGE_ENTRIES })];
       if (page.length === 0) return;
       start = Buffer.concat([page.at(-1)!.key, Buffer.alloc(1)]);

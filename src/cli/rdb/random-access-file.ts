@@ -56,7 +56,7 @@ export class RandomAccessFile implements RdbInput {
   }
 
   write(bytes: Uint8Array, position = this.sizeBytes): void {
-    for (let done = 0; done < bytes.length; )
+    for (let done = 0; done < bytes.length;)
       done += this.#attempt(() =>
         writeSync(this.#descriptor, bytes, done, bytes.length - done, position + done),
       );

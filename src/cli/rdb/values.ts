@@ -117,7 +117,7 @@ function* readCounted<Chunk extends object>(
   decode: (reader: DumpReader) => Chunk,
 ): Generator<Chunk, void, undefined> {
   let items = MAX_CHUNK_ITEMS;
-  for (let left = cursor.length(); left > 0; ) {
+  for (let left = cursor.length(); left > 0;) {
     const count = Math.min(items, left);
     const prefix = new ByteWriter(16);
     prefix.raw(header);

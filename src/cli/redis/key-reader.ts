@@ -117,7 +117,7 @@ export class KeyReader {
 
   /** Yields the keys in the given order, including those that do not exist. */
   async *read(database: string, keys: readonly Buffer[]): AsyncGenerator<DumpedKey, void, undefined> {
-    for (let at = 0; at < keys.length; ) {
+    for (let at = 0; at < keys.length;) {
       const batch = keys.slice(at, at + this.#batchKeys);
       const replies = await this.connection.retry(
         database,
@@ -145,7 +145,7 @@ export class KeyReader {
   ): AsyncGenerator<PositionedKeys, void, undefined> {
     const findSlot = (key: Buffer): number => (isCluster ? computeSlot(key) : 0);
     const sorted = keys.toSorted((left, right) => findSlot(left) - findSlot(right));
-    for (let at = 0; at < sorted.length; ) {
+    for (let at = 0; at < sorted.length;) {
       const groups = new Map<number, Buffer[]>();
       for (const key of sorted.slice(at, at + this.#batchKeys)) {
         if (groups.get(findSlot(key))?.push(key) === undefined) groups.set(findSlot(key), [key]);

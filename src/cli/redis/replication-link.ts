@@ -260,7 +260,7 @@ export class ReplicationLink {
   }
 
   async #receiveUntil(socket: MasterSocket, mark: Buffer): Promise<void> {
-    for (let held: Buffer = EMPTY; ; ) {
+    for (let held: Buffer = EMPTY; ;) {
       const bytes = Buffer.concat([held, await socket.read()]);
       const markAt = bytes.indexOf(mark);
       // The last bytes are held back, because they may be the beginning of the mark.

@@ -37,7 +37,7 @@ export async function superviseNode({
   });
   const forgetHangUps = io.onHangUp(() => child && signalChild(child, 'SIGHUP'));
   try {
-    for (const crashes = new CrashCounter(dataDirectory); ; ) {
+    for (const crashes = new CrashCounter(dataDirectory); ;) {
       crashes.noteStart();
       child = spawnNode(args, memoryBytes);
       const { code, signal } = await waitForExit(child);

@@ -56,7 +56,7 @@ export async function findBigKeys(cluster: Requester, bucket: string): Promise<B
   const path = `/v1/big-keys/${encodeURIComponent(bucket)}`;
   let keys: BigKeys['keys'] = [];
   let measuredKeys = 0;
-  for (let query = ''; ; ) {
+  for (let query = ''; ;) {
     const page = (await cluster.request('GET', path + query)) as JsonObject & BigKeyPage;
     keys = selectLargestKeys([...keys, ...page.keys]);
     measuredKeys += page.measuredKeys;

@@ -35,7 +35,7 @@ async function takenAmong(addresses: readonly string[]): Promise<string[]> {
  * its ports.
  */
 async function otherCommand(options: LayoutOptions): Promise<string | undefined> {
-  for (let basePort = options.basePort; ; ) {
+  for (let basePort = options.basePort; ;) {
     basePort += SUGGESTION_STEP;
     if (basePort > BASE_PORTS.max) return undefined;
     const taken = await takenAmong(listRequiredAddresses({ ...options, basePort })).catch(() => ['']);

@@ -75,7 +75,7 @@ export class NearCacheFollower {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    for (let outcome: Outcome = 'answered'; outcome !== 'over'; ) {
+    for (let outcome: Outcome = 'answered'; outcome !== 'over';) {
       const polling = this.#pollOnce();
       this.#firstOutcome ??= polling;
       outcome = await polling;

@@ -102,7 +102,7 @@ export class JobWorker<Value> implements QueueWorker {
     const drained = this.#drain();
     await this.#waitAtMost(drained, waitMs, this.#halting.signal);
     this.#halt();
-    for (let left = Number.POSITIVE_INFINITY; this.#running.size < left; ) {
+    for (let left = Number.POSITIVE_INFINITY; this.#running.size < left;) {
       left = this.#running.size;
       if (await endsWithin(drained, RELEASE_WAIT_MS, this.#clock.runtime.startTimer)) return;
     }

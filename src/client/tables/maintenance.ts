@@ -286,7 +286,7 @@ export async function dropTable(table: TableParts, signal: AbortSignal | undefin
   return await bucket.lock(
     layout.catalogKey,
     async (held) => {
-      for (let clears = 0; ; ) {
+      for (let clears = 0; ;) {
         const state = await transactOnBuffer(bucket, (buffer) => dropIfEmpty(table, buffer), held);
         if (state === 'has entries') continue;
         if (state !== 'has rows') return state === 'dropped';

@@ -48,8 +48,7 @@ export interface TableParts {
 
 /** Says whether a row or one of its entries has changed, and which fields a repair has found hidden; or why the row cannot be read. */
 type RewriteOutcome =
-  | { readonly isChanged: boolean; readonly hiddenFields: readonly string[] }
-  | InvalidValueError;
+  { readonly isChanged: boolean; readonly hiddenFields: readonly string[] } | InvalidValueError;
 
 /** Runs `work` in the caller's transaction, or in one of its own. */
 export type RunTableWrite = <Result>(

@@ -57,7 +57,7 @@ function parseType(text: Buffer): FieldType | ErrorReply {
 function parseOperations(args: readonly Buffer[]): Operation[] | ErrorReply {
   const operations: Operation[] = [];
   let overflow: Overflow = 'WRAP';
-  for (let at = 0; at < args.length; ) {
+  for (let at = 0; at < args.length;) {
     const arg = args[at]!;
     const left = args.length - at - 1;
     if (isKeyword(arg, 'OVERFLOW') && left >= 1) {

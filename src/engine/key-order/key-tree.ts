@@ -72,7 +72,7 @@ export class KeyTree {
   }
 
   has(key: Buffer): boolean {
-    for (let number = ROOT; ; ) {
+    for (let number = ROOT; ;) {
       const { child, isFound } = this.#pages.read(number).find(key);
       if (child === 0) return isFound;
       number = child;
@@ -111,7 +111,7 @@ export class KeyTree {
   addAll(keys: KeyBatch): void {
     keys.sort();
     const lastRank = keys.count - 1;
-    for (let rank = 0; rank <= lastRank; ) {
+    for (let rank = 0; rank <= lastRank;) {
       const pagesBefore = this.#nextNumber;
       this.add(keys.keyAt(rank++));
       if (this.#nextNumber > pagesBefore && rank < lastRank) rank = this.#fillLeaf(keys, rank);
@@ -197,7 +197,7 @@ export class KeyTree {
   findRank(key: Buffer): number {
     let rank = 0;
     if (this.keyCount === 0) return rank;
-    for (let number = ROOT; ; ) {
+    for (let number = ROOT; ;) {
       const page = this.#pages.read(number);
       const location = page.find(key);
       if (location.child === 0) return rank + location.index;
@@ -285,7 +285,7 @@ export class KeyTree {
 
   #pathTo(key: Buffer): Step[] {
     const path: Step[] = [];
-    for (let number = ROOT; ; ) {
+    for (let number = ROOT; ;) {
       const page = this.#pages.read(number);
       const location = page.find(key);
       path.push({ page, location });

@@ -49,7 +49,7 @@ export function* readRedoTable(
   onDamaged: DamageVisitor,
 ): Generator<SideWrite> {
   const table = home.openTable(REDO);
-  for (let next = 0; ; ) {
+  for (let next = 0; ;) {
     const buffered: SideWrite[] = [];
     const from = next;
     let bytes = 0;

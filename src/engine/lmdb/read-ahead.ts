@@ -143,7 +143,7 @@ export class ReadAhead {
     const file = this.#disk.open(dataFilePath(this.#directory), { create: false });
     const slices = new WriteSlices(clock);
     try {
-      for (let at = 0; at < file.sizeBytes() && !isOver(); ) {
+      for (let at = 0; at < file.sizeBytes() && !isOver();) {
         const copiedBytes = this.#measure(dataFilePath(target));
         at = Math.max(at, copiedBytes);
         if (at >= copiedBytes + COPY_LEAD_BYTES) {

@@ -73,7 +73,7 @@ export class PackedRecords {
   /** Returns the number of keys before `key`, which need not exist. */
   findRank(key: Buffer): number {
     let low = 0;
-    for (let high = this.count; low < high; ) {
+    for (let high = this.count; low < high;) {
       const middle = (low + high) >> 1;
       if (this.compareKeyAt(middle, key) < 0) low = middle + 1;
       else high = middle;

@@ -231,7 +231,7 @@ export class RangeIndex {
 /** Returns the number of ranges that end at or before the key. */
 function countEnded(list: readonly CachedRange[], key: Buffer): number {
   let low = 0;
-  for (let high = list.length; low < high; ) {
+  for (let high = list.length; low < high;) {
     const middle = (low + high) >> 1;
     if (compareBytes(list[middle]!.to, key) <= 0) low = middle + 1;
     else high = middle;

@@ -25,7 +25,7 @@ export interface ClosedStoreRecord {
 }
 
 function* readInBatches(table: DiskTable): Generator<ClosedStoreRecord, void> {
-  for (let fromKeyHash = 0; fromKeyHash < KEY_HASH_END; ) {
+  for (let fromKeyHash = 0; fromKeyHash < KEY_HASH_END;) {
     const records: ClosedStoreRecord[] = [];
     let leftBytes = BATCH_BYTES;
     let nextKeyHash = KEY_HASH_END;

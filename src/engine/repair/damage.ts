@@ -217,7 +217,7 @@ export class DamageTracker {
     if (value.length === 0) return this.find(keyHash, key) !== undefined;
     const reader = new ByteReader(value);
     let next = reader.varint();
-    for (const end = reader.varint(); next < end; ) {
+    for (const end = reader.varint(); next < end;) {
       const part = this.#ranges.find(next) ?? this.#doubts.find(next);
       if (part === undefined) return false;
       next = part.toKeyHash;

@@ -172,7 +172,7 @@ export function readRecords(
   sink: RecordSink,
 ): void {
   if (payload.length === header.payloadBytes && crc32(payload) === header.payloadChecksum) {
-    for (let at = 0; at < payload.length; ) at = readRecord(payload, at, sink);
+    for (let at = 0; at < payload.length;) at = readRecord(payload, at, sink);
     return;
   }
   const found: (() => void)[] = [];

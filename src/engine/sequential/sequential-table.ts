@@ -55,7 +55,7 @@ export class SequentialTable implements DiskTable {
     }
     for (const part of this.parts) {
       const end = Math.min(part.toKeyHash, toKeyHash);
-      for (let from = Math.max(part.fromKeyHash, fromKeyHash); from < end; ) {
+      for (let from = Math.max(part.fromKeyHash, fromKeyHash); from < end;) {
         const to = findStepEnd(part, from, end);
         const content = new RangeContent(from, to);
         part.read(from, to, content);

@@ -25,7 +25,7 @@ export function format(machine: Machine, args: readonly LuaValue[]): string {
   machine.spendBytes(template.length);
   let text = '';
   let position = 1;
-  for (let at = 0; at < template.length; ) {
+  for (let at = 0; at < template.length;) {
     const percent = template.indexOf('%', at);
     if (percent === -1) return text + template.slice(at);
     text += template.slice(at, percent);

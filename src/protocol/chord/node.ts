@@ -110,7 +110,7 @@ export class ChordNode {
   }
 
   #deliverMessages(): void {
-    for (let hasDelivered = true; hasDelivered; ) {
+    for (let hasDelivered = true; hasDelivered;) {
       hasDelivered = false;
       for (const core of this.members) {
         if (!core.hasMessages()) continue;

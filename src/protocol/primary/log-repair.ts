@@ -84,7 +84,7 @@ function planCut(wanted: RaftLogSummary, input: PrimaryRepairInput): PrimaryRepa
 
 /** Returns the longest prefix that the members can supply, or undefined if none has the state at which the log begins. */
 function findPrefix(wanted: RaftLogSummary, input: RepairInput): RaftLogSummary | undefined {
-  for (let prefix = wanted; ; ) {
+  for (let prefix = wanted; ;) {
     const { log, gapIndex } = fillLogGaps(prefix, input);
     if (gapIndex === undefined) return log;
     if (gapIndex <= log.baseIndex) return undefined;

@@ -131,13 +131,7 @@ export type WriteOutcome =
  * others are left.
  */
 export type QuorumFailure =
-  | 'unreachable'
-  | 'timeout'
-  | 'refused'
-  | 'overloaded'
-  | 'clock'
-  | 'moved'
-  | 'damaged';
+  'unreachable' | 'timeout' | 'refused' | 'overloaded' | 'clock' | 'moved' | 'damaged';
 
 export interface QuorumWrite {
   readonly kind: 'write';

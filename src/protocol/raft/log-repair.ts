@@ -60,7 +60,7 @@ export function planRepair(input: RepairInput): RepairPlan {
     if (!haveAllResponded) return { kind: 'waits' };
     if (others.length === 0) return { kind: 'lost', index: getLastEntry(withState(own, state)).index + 1 };
   }
-  for (let wanted = chooseLog(remaining); ; ) {
+  for (let wanted = chooseLog(remaining); ;) {
     const { log, gapIndex } = fillLogGaps(wanted, remaining);
     if (gapIndex === undefined) return { kind: 'found', log, isWeak: haveMostLostEnds(remaining) };
     if (!haveAllResponded) return { kind: 'waits' };
@@ -200,7 +200,7 @@ function completed(
     ),
   ];
   let now: RaftLogSummary = { ...known, spans: withBridges(known.spans) };
-  for (let isGrowing = true; isGrowing; ) {
+  for (let isGrowing = true; isGrowing;) {
     isGrowing = false;
     for (const source of sources) {
       const common = lastCommon(now, source);

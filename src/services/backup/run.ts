@@ -224,7 +224,7 @@ export class BackupRun {
         found = await copies.mark();
       }
       for (const part of copies.parts)
-        for (let isMore = true; isMore; ) {
+        for (let isMore = true; isMore;) {
           const block = await copies.next(part);
           isMore = block.bytes.length >= MANY_BYTES;
           yield* this.#block(block);

@@ -233,7 +233,7 @@ export class FeedFollower {
     if (this.#isWorking || this.#isClosed) return;
     this.#isWorking = true;
     if (!this.#isReading) this.#align();
-    for (let hasMoved = this.#isReading; hasMoved; ) {
+    for (let hasMoved = this.#isReading; hasMoved;) {
       hasMoved = false;
       for (const cursor of this.#cursors.values())
         if (cursor.response !== undefined && this.#read(cursor, cursor.response)) hasMoved = true;

@@ -42,7 +42,7 @@ export function readSnapshotRecords(options: SnapshotRecordsOptions): SnapshotRe
   for (; slot < SLOT_COUNT && isReadable(slot); slot++) {
     if (keyspace === undefined || (keyspace.keyCountInSlot(slot) === 0 && !keyspace.hasDamage)) continue;
     const end = slotToFirstKeyHash(slot + 1);
-    for (let keyHash = Math.max(fromKeyHash, slotToFirstKeyHash(slot)); keyHash < end; ) {
+    for (let keyHash = Math.max(fromKeyHash, slotToFirstKeyHash(slot)); keyHash < end;) {
       if (leftBytes <= 0 || deadCount >= KEYS_AT_ONCE) return { records, nextKeyHash: keyHash };
       const some = readBatch(keyspace, keyHash, end, leftBytes);
       // A record cannot be read here, so the read stops before it. Another replica can serve it.

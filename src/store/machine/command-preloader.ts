@@ -108,7 +108,7 @@ function takeStage(stages: StagedLoad['stages']): readonly Buffer[] | undefined 
 
 function* listEntryCommands(payload: Buffer, includesReads: boolean): Generator<BucketCommand> {
   try {
-    for (const cursor = new BatchCursor(payload); cursor.next(); ) {
+    for (const cursor = new BatchCursor(payload); cursor.next();) {
       const { bucketId, args } = cursor;
       const definition = commandById(cursor.commandId);
       if (definition === quoinExec) yield* listTransactionCommands(args);

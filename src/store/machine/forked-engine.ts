@@ -78,7 +78,7 @@ export class ForkedEngine extends OverlayEngine {
   }
 
   *#listKeys(fromKeyHash: number, toKeyHash: number): Generator<readonly [number, Buffer]> {
-    for (let next = fromKeyHash; next < toKeyHash; ) {
+    for (let next = fromKeyHash; next < toKeyHash;) {
       const batch: (readonly [number, Buffer])[] = [];
       let end = toKeyHash;
       this.scanVersions(next, toKeyHash, (keyHash, key) => {

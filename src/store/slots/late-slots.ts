@@ -303,7 +303,7 @@ export class LateSlots implements LateCommands {
 
   /** Restores the policies that the buckets had when the command with this version was applied. */
   #followBuckets(version: number): void {
-    for (let note = this.#bucketNotes[this.#followedNotes]; note !== undefined && note.version < version; ) {
+    for (let note = this.#bucketNotes[this.#followedNotes]; note !== undefined && note.version < version;) {
       this.#host.buckets.describeFor(note.bucket);
       note = this.#bucketNotes[++this.#followedNotes];
     }

@@ -138,7 +138,7 @@ export class InlineRecords {
     const starts = this.#starts;
     if (this.#type === 'hash') return starts.filter((at) => compareKey(this.#bytes, at, key) < 0).length;
     let low = 0;
-    for (let high = starts.length; low < high; ) {
+    for (let high = starts.length; low < high;) {
       const middle = (low + high) >> 1;
       if (compareKey(this.#bytes, starts[middle]!, key) < 0) low = middle + 1;
       else high = middle;

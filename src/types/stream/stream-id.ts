@@ -81,7 +81,7 @@ function writeHalf(bytes: Buffer, at: number, end: number): number {
 function writeDigits(value: number, end: number, minDigits: number): number {
   const target = texts;
   let at = end;
-  for (let rest = value | 0; rest > 0 || at > end - minDigits; ) {
+  for (let rest = value | 0; rest > 0 || at > end - minDigits;) {
     const shorter = (rest / 10) | 0;
     target[--at] = DIGIT_ZERO + rest - shorter * 10;
     rest = shorter;

@@ -163,7 +163,7 @@ describe('the elements of a collection', () => {
       await run(['DEL', 'k']);
       for (let first = 0; first < count; first += 25) await run(...range(25).map((n) => add(first + n)));
       const names: unknown[] = [];
-      for (let cursor: string | null = ''; cursor !== null; ) {
+      for (let cursor: string | null = ''; cursor !== null;) {
         const page = await readPage(
           `key=k&type=${type}&limit=10&reverse=${reverse}${cursor && `&cursor=${cursor}`}`,
         );

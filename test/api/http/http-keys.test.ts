@@ -1,5 +1,5 @@
 /** Keys over HTTP: written, read, deleted, compared and set, and listed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { describeNode } from '../../support/fakes/fake-node.js';
@@ -252,7 +252,7 @@ describe('the list of entries', () => {
     await call('PUT', '/v1/kv/default/other', { body: 'v' });
     for (const reverse of [false, true]) {
       const found: unknown[] = [];
-      for (let cursor: string | null = ''; cursor !== null; ) {
+      for (let cursor: string | null = ''; cursor !== null;) {
         const from: string = cursor === '' ? '' : `&cursor=${cursor}`;
         const page = await list(`?prefix=user:&limit=10&reverse=${reverse}${from}`);
         found.push(...page.entries.map(({ key }) => key));

@@ -1,7 +1,7 @@
 /** The HTTP server itself: requests, buckets, coordinators, the state of the node, and input that is not HTTP. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { isServing } from '../../../src/cli/up/probe.js';

@@ -307,7 +307,7 @@ describe('connections', () => {
     expect(await third.replies(1)).toEqual([error('ERR max number of clients of this address reached')]);
     first.close();
     await until(() => node.status.ready() && first.closed, 'the first to close');
-    for (let isIn = false; !isIn; ) isIn = (await second.command('AUTH', 'admin', 'root of all')) === 'OK';
+    for (let isIn = false; !isIn;) isIn = (await second.command('AUTH', 'admin', 'root of all')) === 'OK';
   });
 
   it('end when they are idle for longer than CONFIG SET timeout says', async () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { parseSlackCommand } from '../../../src/api/slack/command-line.js';
 import { QuoinError } from '../../../src/base/errors.js';

@@ -129,7 +129,7 @@ test('jobs are listed by their state in pages, and can be deleted', async () => 
   await expect.poll(async () => (await queue.get('a'))?.state).toBe('running');
   const listPages = async (options: string): Promise<string[]> => {
     const pages: string[] = [];
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const { jobs, next } = await readJson(`queue jobs mails --bucket jobs ${options}${after}`);
       pages.push(jobs.map(({ id }) => id).join(''));
       if (next === null) return pages;

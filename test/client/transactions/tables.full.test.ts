@@ -1,6 +1,6 @@
 /** Tables over every transport. */
 import { AsyncResource } from 'node:async_hooks';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import type { Bucket, RowEntry } from '../../../src/client/index.js';

@@ -2,7 +2,7 @@
  * The conformance suite for storage engines, which a new engine runs with one call. Its core is a model-based property test
  * against a plain Map, through checkpoints and restarts where the engine has them.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
   computeKeyHash,

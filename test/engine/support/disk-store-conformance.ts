@@ -1,5 +1,5 @@
 /** The conformance suite for disk stores. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { computeKeyHash, KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../../src/base/slots.js';
 import { recordChecksum, recordDigest } from '../../../src/engine/checksum.js';

@@ -86,7 +86,7 @@ class Fixture {
   }
 
   pass(durationMs: number): void {
-    for (const untilMs = this.nowMs + durationMs; this.nowMs < untilMs; ) this.stall(25);
+    for (const untilMs = this.nowMs + durationMs; this.nowMs < untilMs;) this.stall(25);
   }
 
   /** Lets the next tick come after this time. */

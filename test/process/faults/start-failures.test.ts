@@ -113,7 +113,7 @@ function lastSegment(): string {
 function tailOf(path: string): number {
   const bytes = readFileSync(path);
   const { salt } = decodeSegmentHeader(bytes)!;
-  for (let end = HEADER_BYTES; ; ) {
+  for (let end = HEADER_BYTES; ;) {
     const batch = readBatchHeader(bytes, end, salt);
     if (batch === undefined) return end;
     end += BATCH_HEADER_BYTES + batch.lengthBytes;

@@ -47,7 +47,7 @@ const STEPS: Readonly<Record<string, (name: string) => Promise<unknown>>> = {
   /** Completes all jobs, and returns those that any process has completed. */
   async work() {
     const worker = mails.work(({ value, complete }) => complete((tx) => tx.list('sent').push(value)));
-    for (let left = 1; left > 0; ) {
+    for (let left = 1; left > 0;) {
       await delay(50);
       const { ready, running, delayed } = await mails.counts();
       left = ready + running + delayed;

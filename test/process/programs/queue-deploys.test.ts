@@ -2,7 +2,7 @@
  * Queues through deploys, crashes and hangs. A worker "crashes" by closing its own client. Such a client has the real clock, so it
  * renews no lease while the test advances the store's.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import type { StructureBucket } from '../../../src/client/transactions/structures.js';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type BucketToFill, Filling } from '../../../src/protocol/anti-entropy/filling.js';
 import type { NodeId } from '../../../src/protocol/quorum/types.js';

@@ -140,7 +140,7 @@ class World {
   }
 
   pass(ms: number): void {
-    for (const untilMs = this.nowMs + ms; this.nowMs < untilMs; ) {
+    for (const untilMs = this.nowMs + ms; this.nowMs < untilMs;) {
       this.nowMs += TICK_MS;
       for (const { machine, core, antiEntropy } of this.#replicas) {
         for (const bounds of machine.store.bounded.values()) {
@@ -155,7 +155,7 @@ class World {
   }
 
   #deliverAll(): void {
-    for (let idle = false; !idle; ) {
+    for (let idle = false; !idle;) {
       idle = true;
       for (const from of this.#replicas) {
         if (from.core.hasEffects()) {

@@ -87,7 +87,7 @@ export class RepairPair {
 
   /** Lets virtual time pass in ticks of 20 ms; messages arrive in the tick in which they were sent. */
   run(forMs: number): void {
-    for (const endMs = this.nowMs + forMs; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + forMs; this.nowMs < endMs;) {
       this.nowMs += 20;
       for (const node of this.nodes) node.core.tick(this.nowMs, this.wallMs);
       this.#deliverAll();
@@ -95,7 +95,7 @@ export class RepairPair {
   }
 
   #deliverAll(): void {
-    for (let idle = false; !idle; ) {
+    for (let idle = false; !idle;) {
       idle = true;
       for (const node of this.nodes) {
         if (!node.core.hasEffects()) continue;

@@ -67,11 +67,11 @@ class StoredPair {
   }
 
   run(forMs: number): void {
-    for (const endMs = this.nowMs + forMs; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + forMs; this.nowMs < endMs;) {
       this.nowMs += 100;
       const wallMs = WALL_START_MS + this.nowMs;
       for (const core of this.cores) core.tick(this.nowMs, wallMs);
-      for (let idle = false; !idle; ) {
+      for (let idle = false; !idle;) {
         idle = true;
         this.cores.forEach((core, position) => {
           if (!core.hasEffects()) return;

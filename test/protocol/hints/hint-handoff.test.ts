@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { decode, encode } from '../../../src/base/encoding/codec.js';

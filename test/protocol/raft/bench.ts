@@ -94,7 +94,7 @@ export class Bench {
 
   elapse(durationMs: number): RaftEffects[] {
     const all: RaftEffects[] = [];
-    for (const endMs = this.nowMs + durationMs; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + durationMs; this.nowMs < endMs;) {
       this.nowMs += 10;
       this.core.tick(this.nowMs);
       if (this.core.hasEffects()) all.push(this.take());

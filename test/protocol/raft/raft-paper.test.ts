@@ -1,5 +1,5 @@
 /** Table tests, grouped by the sections of the Raft paper (2014) and of Ongaro's thesis that they check. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InvariantViolation } from '../../../src/base/errors.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';

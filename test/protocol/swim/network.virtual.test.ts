@@ -1,5 +1,5 @@
 /** Membership over a network that fails: what must hold at the end, whatever has happened. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SWIM_TIMING } from '../../../src/protocol/swim/options.js';
 import { effort } from '../../support/effort.js';

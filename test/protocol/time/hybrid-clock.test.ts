@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { VERSION_EPOCH_MS } from '../../../src/base/eventual-version.js';
 import {

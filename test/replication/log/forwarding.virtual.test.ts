@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Configuration, LogStatus } from '../../../src/protocol/log-core.js';
 import { type MemberStep, nextMemberStep } from '../../../src/replication/log/leadership/member-steps.js';

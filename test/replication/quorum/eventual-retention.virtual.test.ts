@@ -1,5 +1,5 @@
 /** Bounds of eventual buckets: each replica enforces idle time and memory by itself, and notifies the others. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';

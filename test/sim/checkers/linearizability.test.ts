@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { checkHistory } from '../../../sim/checkers/linearizability.js';
 import { isResultValid, nextState, type RegisterState } from '../../../sim/checkers/register-model.js';

@@ -1,5 +1,5 @@
 /** An overlay shows what its stored engine would hold after the same writes, and leaves that engine as it is. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { getKeyMapping, slotPrefix, toElementsBucketId } from '../../../src/base/key-mapping.js';
 import { KEY_HASH_END } from '../../../src/base/slots.js';

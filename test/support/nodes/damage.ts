@@ -64,7 +64,7 @@ export function spoilRecords(disk: SimulatedDisk, isChosen: (record: LogRecord) 
         const batch = readBatchHeader(bytes, at, salt);
         if (batch === undefined) return;
         at += BATCH_HEADER_BYTES;
-        for (const end = at + batch.lengthBytes; at < end; ) {
+        for (const end = at + batch.lengthBytes; at < end;) {
           const next = at + RECORD_PREFIX_BYTES + bytes.readUInt32LE(at);
           const record = {
             log: bytes.readUInt32LE(at + 8),

@@ -20,7 +20,7 @@ export async function buildProgram(source: URL): Promise<string> {
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    target: 'node20',
+    target: 'node26',
     logLevel: 'warning',
     write: false,
   });

@@ -1,5 +1,5 @@
 /** Runs before each in-process test file, so that its outcome depends neither on chance nor on the earlier files of its worker. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { EMITTED_WARNINGS } from '../../../src/client/known-options.js';

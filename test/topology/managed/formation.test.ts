@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { QuoinError } from '../../../src/base/errors.js';
 import type { ClusterMap, NodeDescription } from '../../../src/cluster/map.js';

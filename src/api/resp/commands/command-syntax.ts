@@ -11,15 +11,7 @@ import { MapReply, type Reply, SimpleString } from '../../../keyspace/reply.js';
 import { bulk } from '../wire/args.js';
 
 type Kind =
-  | 'key'
-  | 'integer'
-  | 'double'
-  | 'string'
-  | 'pattern'
-  | 'unix-time'
-  | 'pure-token'
-  | 'oneof'
-  | 'block';
+  'key' | 'integer' | 'double' | 'string' | 'pattern' | 'unix-time' | 'pure-token' | 'oneof' | 'block';
 
 export interface CommandArgument {
   readonly name: string;
@@ -76,7 +68,7 @@ class SyntaxReader {
 
   #sequence(): CommandArgument[] {
     const items: CommandArgument[] = [];
-    for (let next = this.#symbols[this.#at]; next !== undefined && !/^[\])|]$/.test(next); ) {
+    for (let next = this.#symbols[this.#at]; next !== undefined && !/^[\])|]$/.test(next);) {
       items.push(this.#item());
       next = this.#symbols[this.#at];
     }

@@ -239,7 +239,7 @@ export class ReplyWriter {
     this.#protocol = protocol;
     for (const chunk of chunks) {
       this.#chunk = chunk;
-      for (const reader = new ByteReader(chunk); reader.remainingBytes > 0; ) {
+      for (const reader = new ByteReader(chunk); reader.remainingBytes > 0;) {
         if (isPaired && !isFlattened) this.#line(TYPE.array, 2);
         visitReplies(reader, isPaired ? 2 : 1, this.#visitor);
       }

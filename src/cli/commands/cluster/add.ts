@@ -45,7 +45,7 @@ async function waitUntilServing(
   const progress = startProgress(io, quiet);
   const deadline = performance.now() + READY_TIMEOUT_MS;
   try {
-    for (let waiting = added; waiting.length > 0; ) {
+    for (let waiting = added; waiting.length > 0;) {
       const ids = waiting.map(({ id }) => id).join(', ');
       progress.update(`starting ${ids}`);
       const outcomes = await Promise.all(waiting.map((node) => isServing(node, PROBE_TIMEOUT_MS)));

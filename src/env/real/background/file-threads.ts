@@ -66,7 +66,7 @@ export class FileThreads implements BackgroundFiles {
     const owner = this.#threads.find((thread) => thread.owns(descriptor));
     return {
       writeFile: async (bytes) => {
-        for (let done = 0; done < bytes.length; )
+        for (let done = 0; done < bytes.length;)
           done += await this.#call<number>('write', [descriptor, done], bytes.subarray(done));
       },
       datasync: () => this.#call('fdatasync', [descriptor]),

@@ -130,7 +130,7 @@ export class ClusterRecovery {
     const logs = this.#openLogs(this.#options.readNote);
     const map = this.#replayMap(logs);
     const replays = this.#openReplays({ logs, nodeLevel: new NodeLevel() });
-    for (const replay of replays) for (const steps = replay.run(); steps.next().done !== true; );
+    for (const replay of replays) for (const steps = replay.run(); steps.next().done !== true;);
     // The records are where the stored map puts them, even if the log has a later one.
     const buckets = describeRecoveredBuckets({ ...this.#maps.newest, buckets: map.buckets }, self, replays);
     if (buckets.every(({ slots, incompleteSlots }) => incompleteSlots === slots))

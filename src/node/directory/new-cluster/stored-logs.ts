@@ -67,7 +67,7 @@ export class StoredLogs {
 
   /** Yields the records of a spool between two positions. Returns false if it is damaged. */
   *readSpool(name: string, from: number, to: number): Generator<Buffer, boolean> {
-    for (let position = from; position < to; ) {
+    for (let position = from; position < to;) {
       const spool = new Spool({
         ...this.#spools,
         name,

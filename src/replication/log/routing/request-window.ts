@@ -37,7 +37,7 @@ export class RequestWindow {
   /** No lower sequence number will be sent on this route again: those requests are answered, or their slots have moved. */
   get retiredBelow(): number {
     let sequence = Math.max(this.#retiredBelow, this.acknowledgedBelow);
-    for (let routed = this.find(sequence); routed?.done === true || routed?.isHandedOver === true; )
+    for (let routed = this.find(sequence); routed?.done === true || routed?.isHandedOver === true;)
       routed = this.find(++sequence);
     this.#retiredBelow = sequence;
     return sequence;

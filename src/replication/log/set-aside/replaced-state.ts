@@ -28,7 +28,7 @@ interface ReplacedReplica {
 
 function* readUnapplied({ state, groupLog }: ReplacedReplica): Generator<LogEntry> {
   const end = groupLog.lastIndex() + 1;
-  for (let next = state.appliedIndex + 1; next < end; )
+  for (let next = state.appliedIndex + 1; next < end;)
     for (const entry of groupLog.entries(next, end, LIMITS.maxCommittedBytesPerIteration)) {
       const payload = stripPlaceholder(entry.payload);
       if (!isConfigurationPayload(payload)) yield { ...entry, payload };

@@ -9,7 +9,7 @@ function start() {
   const lag = new MemberLag('n1', 1000);
   let nowMs = 0;
   const pass = (durationMs: number, commitIndex: number, appliedIndex: number, tickMs = 50): void => {
-    for (const untilMs = nowMs + durationMs; nowMs < untilMs; ) {
+    for (const untilMs = nowMs + durationMs; nowMs < untilMs;) {
       nowMs += tickMs;
       lag.tick(nowMs, commitIndex, appliedIndex);
     }

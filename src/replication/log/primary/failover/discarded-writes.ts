@@ -44,7 +44,7 @@ function findFirstAfter(log: LogReader, base: LastEntry): number {
 function countWrites(payload: Buffer, isCounted: (bucketId: number) => boolean): number {
   let writes = 0;
   try {
-    for (const cursor = new BatchCursor(payload); cursor.next(); )
+    for (const cursor = new BatchCursor(payload); cursor.next();)
       if (cursor.hasSession && commandById(cursor.commandId)?.isWrite === true && isCounted(cursor.bucketId))
         writes++;
   } catch (error) {
