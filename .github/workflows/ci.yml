@@ -28,7 +28,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: ["20.19", "24", "26"]
+        node: ['20.19', '24', '26']
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
@@ -44,7 +44,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [windows-latest, macos-latest, ubuntu-24.04-arm]
-        node: ["20.19", "24"]
+        node: ['20.19', '24']
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:

@@ -31,7 +31,7 @@ export class LoadConnection {
       events.onReply(tag, isError);
     });
     socket.setNoDelay(true);
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       try {
         counter.push(chunk);
       } catch (error) {

@@ -21,6 +21,6 @@ export async function runSupervised(options: LoadOptions): Promise<number> {
     },
   );
   // Disconnects only after the last figures were sent.
-  if (process.connected) process.disconnect();
+  if (process.connected) process.disconnect?.();
   return 0;
 }

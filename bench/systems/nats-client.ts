@@ -20,7 +20,7 @@ export class NatsClient {
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.setNoDelay(true);
-    socket.on('data', (chunk) => this.#receive(chunk));
+    socket.on('data', (chunk: Buffer) => this.#receive(chunk));
     const end = (error?: Error): void => this.#fail(error?.message ?? 'the server closed the connection');
     socket.on('error', end);
     socket.on('close', () => end());

@@ -59,7 +59,7 @@ spec:
   template:
     metadata:
       labels: { app: quoin }
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8001" }
+      annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '8001' }
     spec:
       terminationGracePeriodSeconds: 60
       securityContext:
@@ -88,7 +88,7 @@ spec:
             # This is `cluster.founding` as a variable, because Quoin 0.5 refuses the key.
             - { name: QUOIN_FOUNDING, value: all }
             # This is `listen.sentinel` (docs/start/failover.md), as a variable for the same reason.
-            - { name: QUOIN_SENTINEL, value: "0.0.0.0:26379" }
+            - { name: QUOIN_SENTINEL, value: '0.0.0.0:26379' }
           args:
             - start
             - --restart
@@ -105,25 +105,25 @@ spec:
             - { name: sentinel, containerPort: 26379 }
           # With the header Quoin-Probe, the probes need neither TLS nor a client certificate.
           startupProbe:
-            httpGet: { path: /healthz, port: http, httpHeaders: [{ name: Quoin-Probe, value: "1" }] }
+            httpGet: { path: /healthz, port: http, httpHeaders: [{ name: Quoin-Probe, value: '1' }] }
             periodSeconds: 2
             # A node with many keys in memory reads them before it opens its ports.
             failureThreshold: 900
           livenessProbe:
-            httpGet: { path: /healthz, port: http, httpHeaders: [{ name: Quoin-Probe, value: "1" }] }
+            httpGet: { path: /healthz, port: http, httpHeaders: [{ name: Quoin-Probe, value: '1' }] }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: http, httpHeaders: [{ name: Quoin-Probe, value: "1" }] }
+            httpGet: { path: /readyz, port: http, httpHeaders: [{ name: Quoin-Probe, value: '1' }] }
             periodSeconds: 1
             timeoutSeconds: 2
           # The services stop sending new connections to a pod a moment after it was told to end.
-          lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
+          lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
           # One core for each node; docs/operate/production.md has the memory for a number of keys.
           # The memory limit is the node's budget (docs/operate/memory.md). What the node leaves free caches its files.
           resources:
-            requests: { cpu: "1", memory: 2Gi }
+            requests: { cpu: '1', memory: 2Gi }
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false

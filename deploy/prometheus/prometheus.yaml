@@ -6,4 +6,4 @@ scrape_configs:
     # Where the cluster has users: quoin user add prometheus +info
     # basic_auth: { username: prometheus, password_file: /etc/prometheus/quoin-password }
     static_configs:
-      - targets: ["10.0.0.1:8001", "10.0.0.2:8001", "10.0.0.3:8001"]
+      - targets: ['10.0.0.1:8001', '10.0.0.2:8001', '10.0.0.3:8001']

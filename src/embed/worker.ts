@@ -25,7 +25,11 @@ function receive(message: WorkerStart | ToWorker | Int32Array | null): void {
   else if (message instanceof Int32Array) parkThread(message);
   else if ('kind' in message) runner?.receive(message);
   else {
-    runner = new NodeRunner(message, (reply, transfer = []) => port.postMessage(reply, transfer), offPool);
+    runner = new NodeRunner(
+      message,
+      (reply, transfer = []) => port.postMessage(reply, [...transfer]),
+      offPool,
+    );
     void runner.run().finally(stopListening);
   }
 }

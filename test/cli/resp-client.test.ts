@@ -51,7 +51,7 @@ describe('the reply reader', () => {
     fc.assert(
       fc.property(
         fc.array(anyReply, { maxLength: 5 }),
-        fc.infiniteStream(fc.integer({ min: 1, max: 9 })),
+        fc.iterator(fc.integer({ min: 1, max: 9 }), { minLength: Infinity }),
         (replies, cuts) => {
           const bytes = Buffer.concat(replies.map(encode));
           const expected = replies.map(plain);
@@ -121,7 +121,7 @@ describe('the client', () => {
     const listening = createServer((socket) => {
       sockets.push(socket);
       socket.on('error', () => undefined);
-      socket.on('data', (data) => onData(socket, data));
+      socket.on('data', (data: Buffer) => onData(socket, data));
     });
     server = listening;
     await new Promise<void>((resolve) => listening.listen(0, '127.0.0.1', resolve));

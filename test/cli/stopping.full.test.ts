@@ -79,7 +79,8 @@ describe('A server', () => {
   test('ends at once when it is told to stop again, not when its terminal closes meanwhile', () => {
     const told: boolean[] = [];
     // Earlier files of this worker may have left listeners that end the process, so only the new one is called.
-    const deliver = (signal: NodeJS.Signals): void => process.listeners(signal).at(-1)!(signal);
+    const deliver = (signal: NodeJS.Signals): void =>
+      (process.listeners(signal).at(-1) as NodeJS.SignalsListener)(signal);
     const forget = onStop(process.ppid, {}, (again) => told.push(again));
     try {
       deliver('SIGTERM');

@@ -25,7 +25,7 @@ async function serve(answer: Answer): Promise<Seed> {
       if (reply === CLOSE) socket.destroy();
       else if (reply !== undefined) socket.write(reply);
     });
-    socket.on('data', (chunk) => reader.push(chunk));
+    socket.on('data', (chunk: Buffer) => reader.push(chunk));
   });
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -119,7 +119,7 @@ describe('A gRPC stream whose peer is silent', () => {
     const heard: Buffer[] = [];
     const address = await startServer((socket) => {
       socket.write(SERVER_OPENING);
-      socket.on('data', (bytes) => heard.push(bytes));
+      socket.on('data', (bytes: Buffer) => heard.push(bytes));
     });
     const events = new RecordedEvents();
     network.dial(address, events);
@@ -140,7 +140,7 @@ describe('A gRPC stream whose peer is silent', () => {
 describe('The windows of a gRPC stream', () => {
   it('are opened again long before they are used up', async () => {
     const heard: Buffer[] = [];
-    const address = await startServer((socket) => socket.on('data', (bytes) => heard.push(bytes)));
+    const address = await startServer((socket) => socket.on('data', (bytes: Buffer) => heard.push(bytes)));
     const { createConnection } = await import('node:net');
     const socket = createConnection(Number(address.split(':')[1]), '127.0.0.1');
     const stream = new GrpcStream(socket, true, { onOpen: () => {}, onFrame: () => {}, onEnd: () => {} });

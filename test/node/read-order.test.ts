@@ -43,30 +43,34 @@ function createClient() {
 test('reads of a key never go back, in whatever order they run, fail, arrive and change their log', () => {
   const pipelines = fc.array(fc.array(fc.constantFrom('a', 'b', 'c'), { maxLength: 2 }), { minLength: 6 });
   fc.assert(
-    fc.property(pipelines, fc.infiniteStream(fc.noBias(fc.nat(9999))), (reads, numbers) => {
-      const draw = (below: number): number => Number(numbers.next().value) % below;
-      const { sent, replies, read, endIteration } = createClient();
-      const arriving: (() => void)[] = [];
-      for (let time = 1; time < 5000 && (replies.length < reads.length || replies.includes(null)); time++) {
-        if (replies.length < reads.length && draw(2) === 0) read(reads[replies.length]!);
-        if (sent.length > 0 && draw(3) === 0) {
-          const { completion } = sent.splice(draw(sent.length), 1)[0]!;
-          // The slot migrates now and then, and indexes start again.
-          const position = draw(4) === 0 ? undefined : at(time % 30, Math.floor(time / 30));
-          const reply = position === undefined && draw(2) === 0 ? ErrorReply.of('TIMEOUT', 'late') : time;
-          arriving.push(() => completion.complete(reply, position));
+    fc.property(
+      pipelines,
+      fc.iterator(fc.noBias(fc.nat(9999)), { minLength: Infinity }),
+      (reads, numbers) => {
+        const draw = (below: number): number => Number(numbers.next().value) % below;
+        const { sent, replies, read, endIteration } = createClient();
+        const arriving: (() => void)[] = [];
+        for (let time = 1; time < 5000 && (replies.length < reads.length || replies.includes(null)); time++) {
+          if (replies.length < reads.length && draw(2) === 0) read(reads[replies.length]!);
+          if (sent.length > 0 && draw(3) === 0) {
+            const { completion } = sent.splice(draw(sent.length), 1)[0]!;
+            // The slot migrates now and then, and indexes start again.
+            const position = draw(4) === 0 ? undefined : at(time % 30, Math.floor(time / 30));
+            const reply = position === undefined && draw(2) === 0 ? ErrorReply.of('TIMEOUT', 'late') : time;
+            arriving.push(() => completion.complete(reply, position));
+          }
+          if (arriving.length > 0 && draw(3) === 0) arriving.splice(draw(arriving.length), 1)[0]!();
+          if (draw(2) === 0) endIteration();
         }
-        if (arriving.length > 0 && draw(3) === 0) arriving.splice(draw(arriving.length), 1)[0]!();
-        if (draw(2) === 0) endIteration();
-      }
-      expect(replies).not.toContain(null);
-      for (const key of ['a', 'b', 'c'] as const) {
-        const times = replies
-          .filter((_, index) => reads[index]!.length === 0 || reads[index]!.includes(key))
-          .filter((reply) => typeof reply === 'number');
-        expect(times).toEqual([...times].sort((left, right) => left - right));
-      }
-    }),
+        expect(replies).not.toContain(null);
+        for (const key of ['a', 'b', 'c'] as const) {
+          const times = replies
+            .filter((_, index) => reads[index]!.length === 0 || reads[index]!.includes(key))
+            .filter((reply) => typeof reply === 'number');
+          expect(times).toEqual([...times].sort((left, right) => left - right));
+        }
+      },
+    ),
     { numRuns: 500 },
   );
 });

@@ -56,7 +56,7 @@ describe.each(Object.entries(PLACEMENTS))('%s placement', (_name, place) => {
   });
 
   test('does not depend on the order in which nodes and groups are listed', () => {
-    const anyOrder = fc.infiniteStream(fc.nat());
+    const anyOrder = fc.iterator(fc.nat(), { minLength: Infinity });
     const shuffled = <Item>(items: readonly Item[], order: Iterator<number>): Item[] =>
       items
         .map((item) => ({ item, at: order.next().value as number }))

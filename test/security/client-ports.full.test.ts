@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { connect as connectPlain } from 'node:net';
 import { join } from 'node:path';
-import { Duplex, PassThrough } from 'node:stream';
+import { duplexPair } from 'node:stream';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startHttpServer } from '../../src/api/http/index.js';
@@ -208,8 +208,8 @@ test('a node warns before its certificate expires', () => {
 
 /** The first bytes of a handshake. */
 async function openingOf(): Promise<Buffer> {
-  const ends = new PassThrough();
-  const socket = connect({ socket: Duplex.from({ writable: ends, readable: new PassThrough() }) });
+  const [near, ends] = duplexPair();
+  const socket = connect({ socket: near });
   socket.on('error', () => undefined);
   const [bytes] = (await once(ends, 'data')) as [Buffer];
   socket.destroy();

@@ -134,7 +134,7 @@ export class RespSocket {
 
   constructor(socket: Socket) {
     this.socket = socket;
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.#chunks.push(chunk);
       this.#receivedBytes += chunk.length;
       this.#wake?.();

@@ -7,7 +7,7 @@
  */
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
-import descriptor from 'protobufjs/ext/descriptor/index.js';
+import descriptor from 'protobufjs/ext/descriptor.js';
 import { DESCRIPTORS } from './descriptors.js';
 import type { SessionReply } from './messages.js';
 import { encodeSessionReply } from './session-reply-codec.js';
@@ -28,8 +28,6 @@ interface FileDescriptor extends Named {
   readonly enumType: readonly Named[];
   readonly service: readonly (Named & { readonly method: readonly Named[] })[];
 }
-
-type FromDescriptor = (set: protobuf.Message) => protobuf.Root;
 
 /** One `.proto` file. */
 export interface SchemaFile {
@@ -97,9 +95,7 @@ function load(): { readonly root: protobuf.Root; readonly files: readonly Schema
     };
   });
   for (const { messageType } of file) useCamelCase(messageType);
-  // The library's type declarations omit `fromDescriptor`.
-  const fromDescriptor = Reflect.get(protobuf.Root, 'fromDescriptor') as FromDescriptor;
-  const root = fromDescriptor(set);
+  const root = protobuf.Root.fromDescriptor(set);
   root.resolveAll();
   forgetDefaults(root);
   return { root, files };

@@ -27,7 +27,7 @@ import { BufferViews } from '../encoding/buffer-views.js';
 /** Size of one read in Node.js. */
 const READ_BYTES = 64 * 1024;
 
-interface HandleOptions extends SocketConstructorOpts {
+interface HandleOptions extends Omit<SocketConstructorOpts, 'handle'> {
   readonly handle: object;
   readonly onread: OnReadOpts;
 }
@@ -66,7 +66,7 @@ export class SharedReads {
       allowHalfOpen: accepted.allowHalfOpen,
       onread: this.#createOnRead(onData),
     };
-    const socket = new Socket(options);
+    const socket = new Socket(options as SocketConstructorOpts);
     socket.once('close', () => accepted.destroy());
     return socket;
   }

@@ -50,7 +50,7 @@ export function exchange(bytes: string | Buffer, half = false): Promise<string> 
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port: Number(port) });
     const chunks: Buffer[] = [];
-    socket.on('data', (chunk) => chunks.push(chunk));
+    socket.on('data', (chunk: Buffer) => chunks.push(chunk));
     socket.on('close', () => resolve(Buffer.concat(chunks).toString('latin1')));
     socket.on('error', reject);
     if (half) socket.end(bytes);

@@ -40,7 +40,7 @@ export function startPulseThread(security: PeerSecurity | undefined, pulse: Puls
     workerData,
   });
   let isClosed = false;
-  worker.on('error', (error) => {
+  worker.on('error', (error: Error) => {
     if (!isClosed) pulse.onFailure(error);
     isClosed = true;
   });
