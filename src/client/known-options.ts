@@ -38,15 +38,15 @@ export class KnownOptions<Options extends object> {
     this.#names = new Set(Object.keys(names));
   }
 
-  /** Throws WRONG_ARGUMENTS. */
-  check(options: object | undefined): void {
+  /** Throws WRONG_ARGUMENTS. The error suggests only names that are `offered`. */
+  check(options: object | undefined, offered: Iterable<string> = this.#names): void {
     if (options === undefined || options === null) return;
     if (typeof options !== 'object') this.#reject(`options must be an object, not a ${typeof options}`);
     for (const name of Object.keys(options)) {
       if (this.#names.has(name)) continue;
-      const known = [...this.#names];
+      const known = [...offered];
       // The names of durations end in their unit, which is easy to forget.
-      const near = this.#names.has(`${name}Ms`) ? `${name}Ms` : findNearestWord(name, known);
+      const near = known.includes(`${name}Ms`) ? `${name}Ms` : findNearestWord(name, known);
       const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
       this.#reject(`the option ${name} is unknown; ${hint}`);
     }
@@ -54,7 +54,7 @@ export class KnownOptions<Options extends object> {
 
   /** Also rejects options that only the owner's other methods have. */
   checkFor(method: string, used: readonly string[], options: object | undefined): void {
-    this.check(options);
+    this.check(options, used);
     if (options === undefined || options === null) return;
     for (const name of Object.keys(options))
       if (!used.includes(name) && Reflect.get(options, name) !== undefined)

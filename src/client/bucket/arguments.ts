@@ -23,14 +23,13 @@ import type { WatchOptions } from './changes.js';
 import { quoteKeyText, toKeyText } from './key-errors.js';
 
 /** The options of all methods together. */
-const BUCKET_OPTIONS = new KnownOptions<
-  ReadOptions &
-    WriteOptions &
-    EntriesOptions &
-    WatchOptions &
-    TransactionSetOptions &
-    Record<'dryRun' | 'where' | 'filter', unknown>
->('a bucket', {
+const OPTION_NAMES: Record<
+  | keyof (ReadOptions & WriteOptions & EntriesOptions & WatchOptions & TransactionSetOptions)
+  | 'dryRun'
+  | 'where'
+  | 'filter',
+  true
+> = {
   r: true,
   w: true,
   ttlMs: true,
@@ -49,13 +48,16 @@ const BUCKET_OPTIONS = new KnownOptions<
   dryRun: true,
   where: true,
   filter: true,
-});
+};
+const BUCKET_OPTIONS = new KnownOptions('a bucket', OPTION_NAMES);
+const TABLE_OPTIONS = new KnownOptions('a table', OPTION_NAMES);
 
 /** An application may pass a held lock, `{ signal, token }`, to every call, and one `{ r, w }` to every call on a key. */
 const CALL_OPTIONS = ['signal', 'token'];
 const KEY_OPTIONS = [...CALL_OPTIONS, 'r', 'w'];
 const RANGE_OPTIONS = [...CALL_OPTIONS, 'prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'];
 const ROW_RANGE_OPTIONS = [...CALL_OPTIONS, 'where', 'prefix', 'from', 'to', 'reverse', 'limit', 'after'];
+const ROW_WRITE_OPTIONS = [...CALL_OPTIONS, 'ttlMs', 'keepTtl'];
 const METHOD_OPTIONS = {
   get: [...KEY_OPTIONS, 'maxStalenessMs'],
   has: KEY_OPTIONS,
@@ -68,10 +70,23 @@ const METHOD_OPTIONS = {
   transaction: KEY_OPTIONS,
   'tx.set': ['ttlMs', 'keepTtl'],
   'a queue': CALL_OPTIONS,
-  'a table': CALL_OPTIONS,
+  'table.get': CALL_OPTIONS,
+  'table.getMany': CALL_OPTIONS,
+  'table.delete': CALL_OPTIONS,
+  'table.rewrite': CALL_OPTIONS,
+  'table.check': CALL_OPTIONS,
+  'table.drop': CALL_OPTIONS,
+  'table.dropIndex': CALL_OPTIONS,
   'table.prepare': [...CALL_OPTIONS, 'dryRun'],
-  'table.set': [...CALL_OPTIONS, 'ttlMs', 'keepTtl'],
+  'table.insert': ROW_WRITE_OPTIONS,
+  'table.set': ROW_WRITE_OPTIONS,
+  'table.setMany': ROW_WRITE_OPTIONS,
+  'table.setIfAbsent': ROW_WRITE_OPTIONS,
+  'table.update': ROW_WRITE_OPTIONS,
   'table.entries': ROW_RANGE_OPTIONS,
+  'table.count': ROW_RANGE_OPTIONS,
+  'table.clear': ROW_RANGE_OPTIONS,
+  'table.watch': [...CALL_OPTIONS, 'prefix', 'after'],
   'table.page': [...ROW_RANGE_OPTIONS, 'filter'],
   'tx.entries': ['prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'],
   'tx.increment': ['ttlMs'],
@@ -90,9 +105,9 @@ export function checkBucketOptions(method: keyof typeof METHOD_OPTIONS, options:
       'WRONG_ARGUMENTS',
       `${method} takes an object with options, such as { prefix: 'user:' }`,
     );
-  BUCKET_OPTIONS.checkFor(method, known, options);
+  (method.startsWith('table.') ? TABLE_OPTIONS : BUCKET_OPTIONS).checkFor(method, known, options);
   // A watch has a signal of its own for the transport, and takes null for none.
-  if (method !== 'watch' || (options as CallOptions | null)?.signal !== null) checkSignal(options);
+  if (!method.endsWith('watch') || (options as CallOptions | null)?.signal !== null) checkSignal(options);
 }
 
 /** A transport could otherwise send a write first, and fail on the signal afterwards. */

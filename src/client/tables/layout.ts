@@ -46,6 +46,7 @@ const OPTIONS = new KnownOptions<TableDeclaration>('table', {
   indexes: true,
   version: true,
   upgrade: true,
+  dropped: true,
   onInvalid: true,
 });
 

@@ -21,6 +21,7 @@ import { checkStructureBucket, transactOnBuffer } from '../transactions/structur
 import { BATCH_ROWS, walkRows } from './batches.js';
 import { CatalogCache } from './catalog-cache.js';
 import { parseStoredFields, type TableCatalog, TableLayout } from './layout.js';
+import { checkMigration } from './preview.js';
 import { groupIntoBatches } from './reader.js';
 import { MarkRepair } from './repair.js';
 import { readStoredCatalog, type TableParts, TableWriter } from './writer.js';
@@ -81,6 +82,8 @@ async function removeIndex(table: TableParts, name: string, held: ChangeOptions)
 /** `added` receives the indexes that are of no use if the migration fails. */
 async function migrateTable(table: TableParts, held: ChangeOptions, added: Set<string>): Promise<void> {
   const { layout } = table;
+  if (layout.needsRewrite(layout.parseCatalog(await readStoredCatalog(table, held.signal))))
+    await checkMigration(table, held.signal);
   const catalog = await changeCatalog(table, held, (latest) =>
     layout.needsRewrite(latest) && !layout.isOutdated(latest) ? { targetVersion: layout.version } : {},
   );
@@ -207,6 +210,7 @@ async function rewriteRows(table: TableParts, options: ChangeOptions): Promise<n
 
 export async function rewriteTable(table: TableParts, signal: AbortSignal | undefined): Promise<number> {
   const { markOfAll } = table.layout.parseCatalog(await readStoredCatalog(table, signal));
+  await checkMigration(table, signal);
   const changedRows = await rewriteRows(table, { signal });
   const repair = new MarkRepair(table, { signal });
   if (table.layout.version !== undefined) await repair.run(markOfAll, true);

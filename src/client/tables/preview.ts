@@ -1,7 +1,7 @@
 /** Finds out what `prepare` would do to the rows of a table, with the walk of `check.ts`. It writes nothing. */
+import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { findDifferingPath } from '../json/values.js';
-import { warn } from '../known-options.js';
 import { walkRows } from './batches.js';
 import { inspectRows, RowTally } from './check.js';
 import { parseStoredFields } from './layout.js';
@@ -85,12 +85,6 @@ export async function previewMigration(
       if (faults.has('duplicates')) tallies.duplicates.add(id);
     },
   );
-  // A name that is misspelt in the schema, or as the source in `upgrade`, erases nothing, but the new code reads a default instead.
-  const hidden = hiddenFields.describe();
-  if (hidden !== '')
-    warn(
-      `table '${table.layout.name}': this version does not read ${hidden}; a migration keeps such values, so check the spelling in the schema and in upgrade, or leave the field out in upgrade`,
-    );
   const { changed, invalid, duplicates } = tallies;
   return {
     rows,
@@ -98,6 +92,17 @@ export async function previewMigration(
     invalid: invalid.count,
     duplicates: duplicates.count,
     lostFields: await listLostFields(table, moves, signal),
+    hiddenFields: hiddenFields.list(),
     samples: { changed: changed.samples, invalid: invalid.samples, duplicates: duplicates.samples },
   };
+}
+
+/** Rejects with CONDITION_FAILED if a rewrite of the rows would lose the value of a field that the table has not dropped. */
+export async function checkMigration(table: TableParts, signal: AbortSignal | undefined): Promise<void> {
+  const { lostFields } = await previewMigration(table, signal);
+  const lost = lostFields.map(({ field }) => field).filter((field) => !table.format.dropped.includes(field));
+  if (lost.length > 0)
+    throw new QuoinError('CONDITION_FAILED', `table '${table.layout.name}' would lose ${lost.join(', ')}`, {
+      remedy: 'Correct upgrade or the schema, or name these fields in the option dropped.',
+    });
 }

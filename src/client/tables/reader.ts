@@ -95,13 +95,13 @@ export class TableReader {
   }
 
   async get(key: unknown, options: CallOptions | undefined): Promise<object | undefined> {
-    checkBucketOptions('a table', options);
+    checkBucketOptions('table.get', options);
     return await this.#readRow(encodeWholeTuple(this.#layout.key, key), options?.signal);
   }
 
   /** All keys are checked before the first is read. */
   async getMany(keys: Iterable<unknown>, options: CallOptions | undefined): Promise<(object | undefined)[]> {
-    checkBucketOptions('a table', options);
+    checkBucketOptions('table.getMany', options);
     const ids = toCheckedArray(keys).map((key) => encodeWholeTuple(this.#layout.key, key));
     const rows: (object | undefined)[] = [];
     while (rows.length < ids.length) {
@@ -121,7 +121,7 @@ export class TableReader {
     values: unknown,
     options: CallOptions | undefined,
   ): Promise<object | undefined> {
-    checkBucketOptions('a table', options);
+    checkBucketOptions('table.get', options);
     if (!index.isUnique)
       throw new QuoinError('WRONG_ARGUMENTS', `index '${index.name}' is not unique; read it with entries`);
     const signal = options?.signal;
@@ -232,7 +232,7 @@ export class TableReader {
     options: UncheckedRowRange,
     purpose: 'read' | 'count' | 'clear',
   ) {
-    checkBucketOptions('table.entries', options);
+    checkBucketOptions(purpose === 'read' ? 'table.entries' : `table.${purpose}`, options);
     const base = index === undefined ? this.#layout.rowPrefix : this.#layout.toIndexPrefix(index.name);
     const { scan, bounds } = parseRowRange(base, index?.fields ?? this.#layout.key, options);
     let pages =

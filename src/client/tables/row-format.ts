@@ -24,7 +24,13 @@ import {
 import { warn } from '../known-options.js';
 import { warnOfConversions } from './conversions.js';
 import { type FieldPath, listFieldValues, mapFieldValues } from './field-paths.js';
-import { parseStoredFields, type StoredFields, type TableLayout, tryParseFields } from './layout.js';
+import {
+  parseStoredFields,
+  type StoredFields,
+  type TableDeclaration,
+  type TableLayout,
+  tryParseFields,
+} from './layout.js';
 import { RowUpdate } from './row-update.js';
 import { checkKeyDate, toKeyScalar } from './tuples.js';
 
@@ -60,6 +66,7 @@ export function toRowBytes(stored: StoredFields): Buffer {
 
 export class RowFormat {
   readonly options: JsonOptions;
+  readonly dropped: readonly string[];
   readonly #layout: TableLayout;
   readonly #schema: object;
   readonly #json: JsonFormat<unknown, object>;
@@ -67,8 +74,9 @@ export class RowFormat {
   constructor(
     layout: TableLayout,
     schema: StandardSchema<unknown, object>,
-    { upgrade, onInvalid }: JsonOptions,
+    { upgrade, onInvalid, dropped = [] }: TableDeclaration,
   ) {
+    this.dropped = dropped;
     this.options = { onInvalid, ...(upgrade !== undefined && { upgrade }) };
     this.#layout = layout;
     this.#schema = schema;

@@ -39,6 +39,10 @@ export class HiddenFieldTally {
         this.#rows.set(field, (this.#rows.get(field) ?? 0) + 1);
   }
 
+  list(): { readonly field: string; readonly rows: number }[] {
+    return [...this.#rows].map(([field, rows]) => ({ field, rows }));
+  }
+
   /** Returns a part of a warning, or empty text if no field is hidden. */
   describe(): string {
     return [...this.#rows]

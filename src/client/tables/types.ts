@@ -32,6 +32,11 @@ export interface TableOptions<Key, Unique, Ordered> extends Pick<JsonOptions, 'u
    * writes and reads of indexes reject with NOT_SUPPORTED. Without it, an index that misses rows only causes a warning.
    */
   readonly version?: number | undefined;
+  /**
+   * The stored fields, such as `fax` or `address.zip`, whose values `prepare` and `rewrite` may erase or replace. They reject before
+   * they would lose the value of any other field. They remove a field that is named here if no read depends on it.
+   */
+  readonly dropped?: readonly string[] | undefined;
 }
 
 /** The types that `Bucket.table` infers from the schema and the options. */
@@ -159,12 +164,17 @@ export interface MigrationPreview {
   readonly invalid: number;
   /** Rows that would have the unique value of another row. One row of each such group is not counted. */
   readonly duplicates: number;
-  /** Up to 100 fields, such as `address.city`, whose value would be replaced, or removed without moving to a field that the schema reads. */
+  /**
+   * Up to 100 fields, such as `address.city`, whose value would be replaced, or removed without moving to a field that the schema
+   * reads. Those in `dropped` are left out, and any other makes `prepare` reject.
+   */
   readonly lostFields: readonly {
     readonly field: string;
     readonly rows: number;
     readonly samples: readonly RowSample[];
   }[];
+  /** Up to 100 fields whose values would stay stored, although no read shows them. A misspelt name is one cause. */
+  readonly hiddenFields: readonly { readonly field: string; readonly rows: number }[];
   /** The primary keys of up to 100 rows of each kind. */
   readonly samples: Readonly<Record<'changed' | 'invalid' | 'duplicates', readonly RowSample[]>>;
 }
@@ -205,7 +215,7 @@ export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<
   setIfAbsent(row: Shape['input'], options?: RowWriteOptions): Promise<boolean>;
   /**
    * Changes a row atomically and returns it, or undefined if there is none. Fields replace those of the stored row.
-   * A callback is synchronous, and may run several times. A field that it changes is input for the schema.
+   * A callback is synchronous, and may run several times. It needs a schema that reads its own output unchanged.
    * Outside a transaction, concurrent calls on one row may share a commit, which a watch sees as one change.
    */
   update(
@@ -229,13 +239,14 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   prepare(options: CallOptions & { readonly dryRun: true }): Promise<MigrationPreview>;
   /**
    * Rewrites the rows if `version` has risen, and builds the declared indexes that the table lacks, while others write.
+   * It rejects before it changes a row if that would lose the value of a field that is not in `dropped`.
    * It also indexes the rows that older code has written since, and keeps their fields. It is safe to repeat, also in several processes.
    */
   prepare(options?: CallOptions & { readonly dryRun?: false }): Promise<void>;
   prepare(options?: PrepareOptions): Promise<MigrationPreview | undefined>;
   /**
    * Stores each row as `upgrade` and the schema read it, and restores missing entries of indexes. Returns how many rows needed
-   * either. Rows keep their expiry.
+   * either. Rows keep their expiry. Like `prepare`, it first checks that no value is lost.
    */
   rewrite(options?: CallOptions): Promise<number>;
   /** Compares all rows with the schema and the declared indexes. It writes nothing. */
