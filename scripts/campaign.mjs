@@ -10,7 +10,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ensureBuilt, ensureInstalled, isAbandoned, ROOT, runScript, SetupError } from './ensure.mjs';
-import { ensureNode, TESTED_VERSIONS } from './node-versions.mjs';
 import { runChildUntil } from './run-child.mjs';
 
 const MINUTE_MS = 60_000;
@@ -89,17 +88,6 @@ function simulatorStep(weight, ...flags) {
   return { weight, listRuns };
 }
 
-/** Other versions of Node.js run the process tests at their usual size. */
-function nodeVersionStep(version) {
-  const listRuns = async ({ seed }) => {
-    const program = await ensureNode(version);
-    return listTestFiles(`${seed} ${version}`)
-      .filter(isProcessTest)
-      .map((path) => ({ ...toTestRun(path), program }));
-  };
-  return { weight: 1, listRuns };
-}
-
 function listLifecycleRuns({ environment }) {
   const keys = `${environment[SIZES.keys.variable]}000`;
   return [{ name: `the lifecycle of ${keys} keys`, args: ['dist/bench/lifecycle.js', '--keys', keys] }];
@@ -119,7 +107,6 @@ const STEPS = {
   chord: simulatorStep(1, '--design', 'ring'),
   processes: { weight: 6, listRuns: (options) => listSearches(options, isProcessTest) },
   lifecycle: { weight: 6, listRuns: listLifecycleRuns },
-  ...Object.fromEntries(TESTED_VERSIONS.map((version) => [`node-${version}`, nodeVersionStep(version)])),
   'in-process': { weight: 4, listRuns: (options) => listSearches(options, (path) => !isProcessTest(path)) },
   image: {
     weight: 4,
@@ -180,11 +167,11 @@ function watchInterruption() {
 }
 
 /** Resolves to the run's exit code, or to undefined if it was cut short. */
-async function execute({ program = process.execPath, args, environment }, signal) {
+async function execute({ args, environment }, signal) {
   // A test that is cut short does not remove its files.
   const directory = mkdtempSync(join(tmpdir(), 'quoin-'));
   try {
-    return await runChildUntil(signal, program, args, { ...environment, TMPDIR: directory });
+    return await runChildUntil(signal, process.execPath, args, { ...environment, TMPDIR: directory });
   } finally {
     rmSync(directory, { recursive: true, force: true, maxRetries: 20 });
   }
@@ -204,11 +191,11 @@ async function runStep(step, options, minutes, interruption) {
   return { begun, total: runs.length };
 }
 
-function formatRun({ name, code, program = 'node', args, environment = {} }) {
+function formatRun({ name, code, args, environment = {} }) {
   if (code === undefined) return `  cut short  ${name}`;
   if (code === 0) return `  passed     ${name}`;
   const variables = Object.entries(environment).map((entry) => entry.join('='));
-  return `  FAILED     ${[...variables, program, ...args].join(' ')}`;
+  return `  FAILED     ${[...variables, 'node', ...args].join(' ')}`;
 }
 
 await runScript(async () => {

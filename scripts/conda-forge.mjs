@@ -12,17 +12,11 @@ function locatePackage(spec, platform = 'native') {
   return join(ROOT, 'node_modules', '.cache', 'conda-forge', `${spec}-${platform}`.replace(/[^\w.]/g, '-'));
 }
 
-/** Returns the folder of a package such as `nodejs=24`, or undefined if it is not installed. */
-export function findCondaPackage(spec, platform) {
-  const prefix = locatePackage(spec, platform);
-  return existsSync(join(prefix, COMPLETE)) ? prefix : undefined;
-}
-
 /** Resolves to the folder of a package, for this machine or for a platform such as `win-64`. */
 export async function ensureCondaPackage(spec, platform) {
   const prefix = locatePackage(spec, platform);
   await withLock('conda-forge', async () => {
-    if (findCondaPackage(spec, platform) !== undefined) return;
+    if (existsSync(join(prefix, COMPLETE))) return;
     rmSync(prefix, { recursive: true, force: true });
     const args = ['create', '--yes', '--prefix', prefix, '--override-channels', '--channel', 'conda-forge'];
     if (platform !== undefined) args.push('--platform', platform);

@@ -16,7 +16,7 @@ import { fileURLToPath } from 'node:url';
 export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 
 const PARENT_ID = process.ppid;
-const OLDEST_NODE = [20, 19];
+const OLDEST_NODE = 26;
 const SOURCE_FOLDERS = ['src', 'sim', 'bench'];
 const LOCK_WAIT_MS = 300_000;
 const LOCK_POLL_MS = 100;
@@ -47,12 +47,8 @@ export function isAbandoned() {
 }
 
 function checkNodeVersion() {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const [oldestMajor, oldestMinor] = OLDEST_NODE;
-  if (major > oldestMajor || (major === oldestMajor && minor >= oldestMinor)) return;
-  throw new SetupError(
-    `Node.js ${OLDEST_NODE.join('.')} or later is needed, this is ${process.versions.node}`,
-  );
+  if (Number.parseInt(process.versions.node, 10) >= OLDEST_NODE) return;
+  throw new SetupError(`Node.js ${OLDEST_NODE} or later is needed, this is ${process.versions.node}`);
 }
 
 function run(command, args, { quiet = false, environment = {}, shell = false } = {}) {

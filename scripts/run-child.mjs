@@ -39,10 +39,10 @@ export async function runChildUntil(abortSignal, command, args, environment = {}
  * Resolves to the child's exit code; 128 + the signal's number when a signal ended it. With `onOutput` the child does not get the
  * terminal, and that function receives what it prints.
  */
-export function runChild(command, args, { onOutput, environment } = {}) {
+export function runChild(command, args, onOutput) {
   return new Promise((resolve, reject) => {
     const stdio = onOutput === undefined ? 'inherit' : ['ignore', 'pipe', 'pipe'];
-    const child = spawn(command, args, { cwd: ROOT, stdio, env: { ...process.env, ...environment } });
+    const child = spawn(command, args, { cwd: ROOT, stdio });
     child.stdout?.on('data', onOutput);
     child.stderr?.on('data', onOutput);
     // A terminal sends Ctrl-C to the whole process group, so the child has had it already; a second copy would mean

@@ -1,11 +1,11 @@
 /** `npm run sim` and `npm run bench`: installs and builds what is missing, then runs that command with its arguments. */
 import { ensureBuilt, ensureInstalled, installPackages, runScript } from './ensure.mjs';
-import { runOnNode, SHIPPED_VERSION } from './node-versions.mjs';
+import { runChild } from './run-child.mjs';
 
 /** What each runs, and the words that go before the user's: `npm run bench` compares. */
 const COMMANDS = {
   sim: { entry: 'runSimCommand', words: [] },
-  bench: { entry: 'runBenchCommand', words: ['compare'], nodeVersion: SHIPPED_VERSION },
+  bench: { entry: 'runBenchCommand', words: ['compare'] },
 };
 
 await runScript(async () => {
@@ -14,7 +14,7 @@ await runScript(async () => {
     process.stderr.write(`usage: node scripts/run.mjs ${Object.keys(COMMANDS).join('|')} [arguments]\n`);
     return 2;
   }
-  const { entry, words, nodeVersion } = COMMANDS[command];
+  const { entry, words } = COMMANDS[command];
   await ensureInstalled();
   await ensureBuilt();
   const module = new URL(`../dist/${command}/main.js`, import.meta.url).href;
@@ -22,5 +22,12 @@ await runScript(async () => {
   if (command === 'bench') installPackages((await import(module)).listComparePackages(args));
   // A child of its own, so that options given to Node apply to it alone and signals reach it in one way.
   const program = `const { ${entry} } = await import(${JSON.stringify(module)}); process.exitCode = await ${entry}(process.argv.slice(1));`;
-  return await runOnNode(nodeVersion, ['--input-type=module', '--eval', program, '--', ...words, ...args]);
+  return await runChild(process.execPath, [
+    '--input-type=module',
+    '--eval',
+    program,
+    '--',
+    ...words,
+    ...args,
+  ]);
 });

@@ -9,22 +9,17 @@ import { dirname, join } from 'node:path';
 import { PASSED_FILES_VARIABLE, readPassedFiles } from '../test/support/reports/passed-files.js';
 import { PARTS, TEST_FILES } from '../test/tiers.js';
 import { ROOT, runScript, SetupError } from './ensure.mjs';
-import { NEWEST_VERSION, runOnNode, SHIPPED_VERSION } from './node-versions.mjs';
+import { runChild } from './run-child.mjs';
 
 /** These are the smallest sizes at which every test exists. */
 const RELEASE_SIZES = { QUOIN_EFFORT: '1', QUOIN_KILLS: '2' };
 /** Higher exit codes mean that a signal has ended the run. */
 const LAST_FAILURE_CODE = 128;
 
-function chooseNodeVersion(files) {
-  if (files.every(({ part }) => part === 'quick' || part === 'checks')) return undefined;
-  return files.every(({ project }) => project.startsWith('virtual:')) ? NEWEST_VERSION : SHIPPED_VERSION;
-}
-
-/** Runs `npm test -- PATHS`, which stays on the Node.js that starts it. */
+/** Runs `npm test -- PATHS`. */
 function runFiles(files, ...args) {
   const paths = files.map(({ path }) => path);
-  return runOnNode(chooseNodeVersion(files), ['scripts/test.mjs', 'quick', ...args, ...paths]);
+  return runChild(process.execPath, ['scripts/test.mjs', 'quick', ...args, ...paths]);
 }
 
 /** The manual counts as a source, because its examples run as tests. */

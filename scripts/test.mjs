@@ -6,16 +6,16 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ensure.mjs';
-import { NEWEST_VERSION, runOnNode, SHIPPED_VERSION } from './node-versions.mjs';
 import { readProcessorSeconds } from './processor-time.mjs';
+import { runChild } from './run-child.mjs';
 
 /** Coverage is measured in the test's own process, so it leaves out the files with real nodes. */
 const COVERED_PROJECTS = ['quick:in-process', 'full:in-process', 'virtual:in-process'];
 const RUNNER = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
 
-function runProjects(projects, args, nodeVersion, onOutput) {
+function runProjects(projects, args, onOutput) {
   const selection = projects.map((name) => `--project=${name}`);
-  return runOnNode(nodeVersion, [RUNNER, 'run', ...selection, ...args], onOutput);
+  return runChild(process.execPath, [RUNNER, 'run', ...selection, ...args], onOutput);
 }
 
 /**
@@ -28,12 +28,12 @@ async function runFullAndVirtual(args) {
     if (output.readableFlowing === null) output.pipe(process.stdout);
   };
   const runVirtual = async () => {
-    const code = await runProjects(['virtual:*'], args, NEWEST_VERSION, (chunk) => output.write(chunk));
+    const code = await runProjects(['virtual:*'], args, (chunk) => output.write(chunk));
     if (code === 0) showOutput();
     return code;
   };
   const [full, virtual] = await Promise.all([
-    runProjects(['full:*'], args, SHIPPED_VERSION).finally(showOutput),
+    runProjects(['full:*'], args).finally(showOutput),
     runVirtual(),
   ]);
   const describe = (code) => (code === 0 ? 'passed' : 'FAILED');
@@ -71,10 +71,7 @@ await runScript(async () => {
   await ensureInstalled();
   await ensureBuilt();
   if (command === 'coverage') args.push('--coverage');
-  const nodeVersion = command === 'full' ? SHIPPED_VERSION : undefined;
-  const code = await ((await selectsFiles(args))
-    ? runProjects([], args, nodeVersion)
-    : COMMANDS[command](args));
+  const code = await ((await selectsFiles(args)) ? runProjects([], args) : COMMANDS[command](args));
   printTimes();
   return code;
 });

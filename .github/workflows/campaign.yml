@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 150
     # The job `full` in ci.yml gives the reasons for this container.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init --sysctl net.ipv6.conf.all.disable_ipv6=0
     steps:
       - uses: actions/checkout@v5

@@ -20,22 +20,18 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
           cache: npm
       - run: .ci/run checks
 
   quick:
-    strategy:
-      fail-fast: false
-      matrix:
-        node: ['20.19', '24', '26']
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - run: .ci/run quick
 
@@ -44,14 +40,13 @@ jobs:
       fail-fast: false
       matrix:
         os: [windows-latest, macos-latest, ubuntu-24.04-arm]
-        node: ['20.19', '24']
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           cache: npm
       - run: npm run test:tour
       - run: npm test
@@ -61,7 +56,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 30
     container:
-      image: node:24-alpine
+      image: node:26-alpine
       options: --init
     steps:
       - uses: actions/checkout@v5
@@ -78,7 +73,7 @@ jobs:
     timeout-minutes: 30
     # The tools are Debian's packages. Tests create namespaces, mount small disks, and need an init process to reap killed nodes.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init --sysctl net.ipv6.conf.all.disable_ipv6=0
     steps:
       - uses: actions/checkout@v5

@@ -1,7 +1,7 @@
 /** The loads on tables of `loads.ts`, for `node:sqlite` with a write-ahead log that is synced at each commit. */
 import { mkdirSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import {
   BULK_ROWS,
   CALLERS,
@@ -15,24 +15,7 @@ import {
   toUser,
 } from './loads.js';
 
-/** The types of Node.js 20 lack this module. */
-interface SqliteModule {
-  readonly DatabaseSync: new (
-    path: string,
-  ) => {
-    exec(sql: string): void;
-    prepare(sql: string): {
-      run(row: object): void;
-      get(key: number | string): unknown;
-      all(team: number): unknown[];
-      iterate(): Iterable<{ readonly id: number }>;
-    };
-    close(): void;
-  };
-}
-
 export function openSqlite(directory: string) {
-  const { DatabaseSync } = createRequire(import.meta.url)('node:sqlite') as SqliteModule;
   mkdirSync(directory, { recursive: true });
   const database = new DatabaseSync(join(directory, 'users.db'));
   database.exec(`

@@ -1,5 +1,4 @@
 /** The part `sqlite`: a table with two indexes in a directory, beside `node:sqlite`. Both sync each commit. */
-import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
 import type { Part } from '../compare/part.js';
 import { tabulateRatios } from '../compare/rounds.js';
@@ -54,7 +53,6 @@ async function measureDiskBytes(library: string, rows: number): Promise<number> 
 export const sqlite: Part<SqliteFigures> = {
   name: 'sqlite',
   peers: ['SQLite'],
-  findReasonToSkip: () => (isBuiltin('node:sqlite') ? undefined : 'node:sqlite needs Node.js 22.13 or later'),
   async measure(run) {
     const { seconds, overwrittenKeys: rows } = run.options;
     const contenders = Object.entries(LIBRARIES).map(([name, library]) =>

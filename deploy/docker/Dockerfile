@@ -1,12 +1,12 @@
 # A node in a container. From the checkout: docker build --file deploy/docker/Dockerfile --tag quoin .
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /source
 COPY . .
 RUN npm ci --no-audit --no-fund
 RUN npm pack --pack-destination /tmp
 RUN npm install --global --prefix /opt/quoin --omit=dev --no-audit --no-fund /tmp/quoin-*.tgz
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 COPY --from=build /opt/quoin /opt/quoin
 COPY deploy/docker/quoin.yaml /etc/quoin/quoin.yaml
 RUN ln -s /opt/quoin/bin/quoin /usr/local/bin/quoin

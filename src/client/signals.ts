@@ -48,8 +48,7 @@ export function* untilAborted<Item>(items: Iterable<Item>, signal: AbortSignal |
 /**
  * Aborts `controller` with the reason of the first of these signals that is aborted. Returns a function that undoes the link.
  *
- * `AbortSignal.any` holds its sources weakly, so on Node.js 20 an `AbortSignal.timeout` among them can be collected and never fire
- * (nodejs/node#57867). A listener keeps it alive.
+ * Unlike a signal of `AbortSignal.any`, the controller can also be aborted directly, and its links end before it is collected.
  */
 export function linkSignals(
   controller: AbortController,

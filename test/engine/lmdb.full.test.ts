@@ -365,7 +365,7 @@ describe('the LMDB store', () => {
     const table = opened.openTable('t');
     const write = writeOf('large', Buffer.alloc(32 << 20, 1));
     await commit(opened, { tables: new Map([['t', [write]]]) });
-    // Only the package's builds for Node.js 20 and 22 map a value. The others copy it into one buffer, which the first read enlarges.
+    // The package copies a value into one buffer, which the first read enlarges.
     table.summary(write.keyHash, write.key);
     const before = process.memoryUsage().arrayBuffers;
     const summary = table.summary(write.keyHash, write.key);

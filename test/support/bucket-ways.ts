@@ -51,7 +51,7 @@ export function embeddedCaller(node: FakeNode): CallSender {
     }),
   );
   return (bucket, command, args, quorum) => {
-    const call = withResolvers<CallResult>();
+    const call = Promise.withResolvers<CallResult>();
     const id = ++calls;
     waiting.set(id, call);
     const writer = new CallWriter();
@@ -59,22 +59,6 @@ export function embeddedCaller(node: FakeNode): CallSender {
     host.receive(writer.take());
     return call.promise;
   };
-}
-
-interface PromiseWithResolvers<T> {
-  readonly promise: Promise<T>;
-  readonly resolve: (value: T) => void;
-  readonly reject: (error: Error) => void;
-}
-
-function withResolvers<T>(): PromiseWithResolvers<T> {
-  let resolve: (value: T) => void = () => undefined;
-  let reject: (error: Error) => void = () => undefined;
-  const promise = new Promise<T>((resolved, rejected) => {
-    resolve = resolved;
-    reject = rejected;
-  });
-  return { promise, resolve, reject };
 }
 
 /** Resolves once such calls arrive over the Redis protocol at the nodes that lead their keys. */

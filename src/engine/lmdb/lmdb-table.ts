@@ -63,7 +63,7 @@ export class LmdbTable extends StoredTable {
     return sliceBytes(shared.subarray(0, shared.length));
   }
 
-  /** The package's builds for Node.js 20 and 22 return large values without a copy. The others copy them into a buffer that they reuse. */
+  /** The package copies the value into a buffer that it reuses. */
   protected peek(storedKey: Buffer): Uint8Array | undefined {
     if (this.isDropping) return undefined;
     const beganMs = this.fileCache.beginLookup();

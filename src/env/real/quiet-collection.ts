@@ -17,10 +17,7 @@ const QUIET_MS = 180_000;
 /** After the first collection V8 still expects a high load, and keeps its young generation at full size. */
 const REGULAR_COLLECTIONS = 2;
 
-/**
- * Node.js 24 keeps the pages that regular collections have freed, and returns them only in this one, which therefore comes last.
- * Node.js 20 takes it for a minor collection.
- */
+/** V8 keeps the pages that regular collections have freed, and returns them only in this one, which therefore comes last. */
 const LAST_COLLECTION = { type: 'major', flavor: 'last-resort' } as const;
 
 /** A collection is worth its cost when memory use has fallen by this much. */

@@ -159,7 +159,7 @@ test('the programs of locks.md run unchanged', async () => {
   expect(programs.length).toBeGreaterThan(0);
   for (const code of programs) {
     const inDirectory = code.replace("'./.data/quoin'", JSON.stringify(newDirectory()));
-    const started = await run(transformSync(inDirectory, { loader: 'ts', target: 'node20' }).code);
+    const started = await run(transformSync(inDirectory, { loader: 'ts', target: 'node26' }).code);
     expect([await end(started), started.output()]).toEqual([0, expect.not.stringContaining('Error')]);
   }
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { newDirectory } from '../../support/processes/applications.js';
 import { runIn } from '../../support/processes/installation.js';
 import { requireTools } from '../../support/tools.js';
-import { declareTour, type Launcher, OWN_NODE } from '../../support/tour/tour.js';
+import { declareTour, type Launcher } from '../../support/tour/tour.js';
 
 requireTools('bubblewrap', 'namespaces', 'npm-registry', 'util-linux');
 
@@ -12,8 +12,8 @@ const USER_ID = 65_532;
 
 async function prepare(project: string): Promise<Launcher> {
   const root = newDirectory();
-  const libraries = (await runIn(root, 'ldd', OWN_NODE)).match(/(?<=\s)\/.*(?= \(0x)/g) ?? [];
-  for (const file of [OWN_NODE, ...libraries]) cpSync(realpathSync(file), join(root, file));
+  const libraries = (await runIn(root, 'ldd', process.execPath)).match(/(?<=\s)\/.*(?= \(0x)/g) ?? [];
+  for (const file of [process.execPath, ...libraries]) cpSync(realpathSync(file), join(root, file));
   for (const folder of ['app', 'dev', 'proc']) mkdirSync(join(root, folder), { recursive: true });
   for (const folder of [root, project]) chmodSync(folder, 0o755);
   const isRoot = process.getuid?.() === 0;
@@ -25,7 +25,7 @@ async function prepare(project: string): Promise<Launcher> {
         ...(isRoot ? ['setpriv', `--reuid=${USER_ID}`, `--regid=${USER_ID}`, '--clear-groups'] : []),
         ...['bwrap', '--unshare-pid', '--die-with-parent', '--clearenv', '--chdir', volume],
         ...['--ro-bind', root, '/', '--ro-bind', project, '/app', '--bind', directory, volume],
-        ...['--proc', '/proc', '--dev', '/dev', OWN_NODE],
+        ...['--proc', '/proc', '--dev', '/dev', process.execPath],
       ];
     },
   };

@@ -3,8 +3,8 @@
  * A run that is cut short may leave nodes of `quoin up --detach` behind.
  */
 import { requireTools } from '../../support/tools.js';
-import { declareTour, OWN_NODE } from '../../support/tour/tour.js';
+import { declareTour } from '../../support/tour/tour.js';
 
 requireTools('npm-registry');
 
-declareTour({ prepare: () => ({ buildCommand: () => [OWN_NODE] }) });
+declareTour({ prepare: () => ({ buildCommand: () => [process.execPath] }) });

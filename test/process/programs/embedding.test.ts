@@ -42,7 +42,7 @@ function programsIn(page: string, name: string): string[] {
   return blocks.filter((code) => code.includes(`from '${name}'`));
 }
 
-const compile = (code: string): string => transformSync(code, { loader: 'ts', target: 'node20' }).code;
+const compile = (code: string): string => transformSync(code, { loader: 'ts', target: 'node26' }).code;
 
 const PLAIN_OPEN = "open('./.data/quoin')";
 const SEPARATOR = '--- end of a program ---\n';

@@ -12,7 +12,7 @@ import { cleanUp, end, newDirectory, ROOT, TIMEOUT_MS } from '../../support/proc
 import { INSTALL, INSTALL_TIMEOUT_MS, runIn } from '../../support/processes/installation.js';
 import { requireTools } from '../../support/tools.js';
 
-requireTools('micromamba', 'npm-registry');
+requireTools('npm-registry');
 
 interface Framework {
   readonly name: string;
@@ -158,14 +158,11 @@ async function listUsers(url: string) {
   return ((await (await fetch(url)).json()) as { rows: { email: string; status: string }[] }).rows;
 }
 
-beforeAll(async () => {
-  // Nuxt needs a newer Node.js than Quoin does.
-  const node = await runIn(ROOT, process.execPath, 'scripts/node-versions.mjs');
-  vi.stubEnv('PATH', `${dirname(node.trim())}${delimiter}${process.env.PATH}`);
+beforeAll(() => {
   for (const name of ['NEXT_TELEMETRY_DISABLED', 'NUXT_TELEMETRY_DISABLED']) vi.stubEnv(name, '1');
   // The frameworks behave differently under a test runner.
   for (const name of ['NODE_ENV', 'TEST', 'VITEST', 'QUOIN_URL']) vi.stubEnv(name, undefined);
-}, INSTALL_TIMEOUT_MS);
+});
 afterAll(async () => {
   vi.unstubAllEnvs();
   await cleanUp();

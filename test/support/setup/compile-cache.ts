@@ -1,5 +1,5 @@
 /**
- * Runs before the files with real nodes, and gives all their processes one compile cache (Node.js 22 and later), which saves about a
+ * Runs before the files with real nodes, and gives all their processes one compile cache, which saves about a
  * quarter of each start. A campaign starts its nodes without it, as users do.
  */
 import { fork } from 'node:child_process';

@@ -57,9 +57,6 @@ interface TourOptions {
   readonly prepare: (project: string) => Launcher | Promise<Launcher>;
 }
 
-/** This is the Node.js that has started the tests, also when the full tier runs on another one. */
-export const OWN_NODE = process.env.QUOIN_OWN_NODE ?? process.execPath;
-
 /** Resolves with the output of a command that succeeds. The output goes to a file, because Node.js under Wine cannot write to a Linux pipe. */
 export async function runLogged(
   [command = '', ...args]: readonly string[],

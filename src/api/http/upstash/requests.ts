@@ -37,7 +37,7 @@ function findStringEnd(body: Buffer, start: number): number {
   return body.length;
 }
 
-/** Puts quotes around the numbers that `JSON.parse` could round. Node.js 20 does not give their text to a reviver. */
+/** Puts quotes around the numbers that `JSON.parse` could round. A reviver would get their text too, but is called for every value. */
 function quoteLongNumbers(body: Buffer): Buffer {
   const positions: number[] = [];
   for (let at = 0; at < body.length; at++) {

@@ -29,7 +29,7 @@ const SOCKET = `${FOLDER}/socket`;
 const DRAFT_NAME = 'draft';
 const FOLDER_MODE = 0o700;
 const GROUP_AND_OTHERS = 0o077;
-/** This is the limit of macOS, and Linux allows 107. Node.js 20 truncates a longer path in silence. */
+/** This is the limit of macOS, and Linux allows 107. */
 const MAX_PATH_BYTES = 103;
 
 interface SocketPath {
