@@ -13,7 +13,7 @@ export async function openBank(store: Store) {
     unique: { byEmail: ['email'] },
     version: 1,
   });
-  const notices = bucket.queue('notices', Notice, { whenInvalid: 'wait' });
+  const notices = bucket.queue('notices', Notice);
   await accounts.prepare();
 
   return {

@@ -28,6 +28,11 @@ export function callHook(hook: () => unknown, onFailure: (error: unknown) => voi
   new Promise((resolve) => resolve(hook())).catch(onFailure);
 }
 
+/** A held lock is `{ signal, token }`, and the run of a schedule also has its `time`. Both are valid wherever a `signal` is. */
+export function isFieldOfHeldLock(name: string, options: object): boolean {
+  return name === 'token' || (name === 'time' && 'token' in options && 'signal' in options);
+}
+
 export class KnownOptions<Options extends object> {
   readonly #owner: string;
   readonly #names: ReadonlySet<string>;
@@ -43,7 +48,7 @@ export class KnownOptions<Options extends object> {
     if (options === undefined || options === null) return;
     if (typeof options !== 'object') this.#reject(`options must be an object, not a ${typeof options}`);
     for (const name of Object.keys(options)) {
-      if (this.#names.has(name)) continue;
+      if (this.#names.has(name) || (this.#names.has('signal') && isFieldOfHeldLock(name, options))) continue;
       const known = [...offered];
       // The names of durations end in their unit, which is easy to forget.
       const near = known.includes(`${name}Ms`) ? `${name}Ms` : findNearestWord(name, known);
@@ -56,9 +61,11 @@ export class KnownOptions<Options extends object> {
   checkFor(method: string, used: readonly string[], options: object | undefined): void {
     this.check(options, used);
     if (options === undefined || options === null) return;
-    for (const name of Object.keys(options))
-      if (!used.includes(name) && Reflect.get(options, name) !== undefined)
+    for (const name of Object.keys(options)) {
+      if (used.includes(name) || Reflect.get(options, name) === undefined) continue;
+      if (!(used.includes('signal') && isFieldOfHeldLock(name, options)))
         this.#reject(`the option ${name} has no effect on ${method}`);
+    }
   }
 
   #reject(problem: string): never {

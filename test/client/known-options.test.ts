@@ -1,67 +1,83 @@
-/** Misspelled options are ignored with one warning each, which suggests the correct name. */
-import { afterEach, beforeEach, expect, type MockInstance, test, vi } from 'vitest';
+/** A misspelled option is rejected before anything is sent, with the correct name. A held lock is not a misspelling. */
+import { expect, test, vi } from 'vitest';
+import { z } from 'zod';
 import { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
-import { connect } from '../../src/client/index.js';
+import { connect, Quoin } from '../../src/client/index.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
 
-let warning: MockInstance<typeof process.emitWarning>;
+const HELD = { signal: new AbortController().signal, token: 1 };
 
-beforeEach(() => {
-  warning = vi.spyOn(process, 'emitWarning').mockReturnValue();
-});
-afterEach(() => warning.mockRestore());
+function createBucket() {
+  const send = vi.fn(() => Promise.reject(new Error('sent')));
+  return { send, bucket: new BucketHandle(new WorkerTransport('default', send)) };
+}
 
-const warnings = (): readonly unknown[] => warning.mock.calls.map(([message]) => message);
+const first = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();
 
-test('connect warns once about an unknown option, and suggests the right name', () => {
+test('connect throws for an unknown option, and suggests the right name', () => {
   const options = { nodes: ['http://127.0.0.1:1'], timeout: 5 };
-  for (let time = 0; time < 2; time++) connect(options).close();
-  expect(warnings()).toEqual([
-    'connect: the option timeout is unknown and has no effect; did you mean timeoutMs?',
-  ]);
+  expect(() => connect(options)).toThrow('connect: the option timeout is unknown; did you mean timeoutMs?');
 });
 
-test('an option of another method causes a warning, except for a held lock and quorums', async () => {
-  const bucket = new BucketHandle(
-    new WorkerTransport('default', () => Promise.reject(new Error('not sent'))),
-  );
-  const held = { signal: new AbortController().signal, token: 1 };
-  const first = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();
-  await Promise.allSettled([
+test.each<[string, (bucket: BucketHandle) => Promise<unknown>]>([
+  ['ttl is unknown; did you mean ttlMs?', (bucket) => bucket.set('key', 'value', { ...HELD, ...{ ttl: 5 } })],
+  ['page is unknown; did you mean pageSize?', (bucket) => first(bucket.scan({ ...HELD, ...{ page: 7 } }))],
+  ['time is unknown', (bucket) => bucket.set('key', 'value', { w: 1, ...{ time: 5 } })],
+  ['options must be an object, not a number', (bucket) => bucket.set('key', 'value', 5000 as never)],
+  ['limit has no effect on scan', (bucket) => first(bucket.scan({ prefix: 'a', ...{ limit: 5 } }))],
+  [
+    'ttlMs has no effect on getAndDelete',
+    (bucket) => bucket.getAndDelete('key', { ...HELD, ...{ ttlMs: 5 } }),
+  ],
+  [
+    'token has no effect on tx.set',
+    (bucket) => bucket.transaction(async (tx) => tx.set('key', 'value', { ttlMs: 1, ...{ token: 1 } })),
+  ],
+  ['maxLength has no effect', (bucket) => bucket.list('key').push('value', { ...HELD, ...{ maxLength: 5 } })],
+  [
+    'reverse has no effect',
+    (bucket) => first(bucket.list('key').values({ pageSize: 2, ...{ reverse: true } })),
+  ],
+  ['waitMs has no effect on SPOP', (bucket) => bucket.setOf('key').pop({ ...HELD, ...{ waitMs: 5 } })],
+  [
+    'waitMs has no effect on elect',
+    (bucket) => bucket.elect('name', () => 1, { ttlMs: 1000, ...{ waitMs: 5 } }),
+  ],
+])('a call rejects with "%s", and sends nothing', async (message, call) => {
+  const { bucket, send } = createBucket();
+  await expect(call(bucket)).rejects.toMatchObject({
+    code: 'WRONG_ARGUMENTS',
+    message: expect.stringContaining(message),
+  });
+  expect(send).not.toHaveBeenCalled();
+});
+
+test.each([
+  ['a held lock', HELD],
+  ['the run of a schedule', { ...HELD, time: new Date(0) }],
+])('%s is valid as the options of every call that takes a signal', async (_, held) => {
+  const { bucket } = createBucket();
+  const table = bucket.table('rows', z.object({ id: z.int() }), { key: ['id'] });
+  const queue = bucket.queue('jobs', z.string());
+  const calls = [
     bucket.get('key', { ...held, ...{ r: 1, w: 1, ttlMs: undefined } }),
+    bucket.set('key', 'value', held),
     bucket.hash('key').get('field', held),
-    first(bucket.sortedSet('key').entries({ min: 1, limit: 5, reverse: true, pageSize: 2 })),
-    first(bucket.scan({ prefix: 'a', ...{ limit: 5 } })),
-    bucket.getAndDelete('key', { ...held, ...{ ttlMs: 5 } }),
-    bucket.increment('key', 1, { ...held, ...{ expire: 5 } }),
-    bucket.set('key', 'value', 5000 as never),
-    bucket.transaction(async (tx) => tx.set('key', 'value', { ttlMs: 1, ...{ token: 1 } })),
-    bucket.list('key').push('value', { ...held, ...{ maxLength: 5 } }),
-    first(bucket.list('key').values({ pageSize: 2, ...{ reverse: true } })),
-    bucket.setOf('key').pop({ ...held, ...{ waitMs: 5 } }),
-    bucket.elect('name', () => 1, { ttlMs: 1000, ...{ waitMs: 5 } }),
-  ]);
-  expect(warnings().map(String).sort()).toEqual([
-    expect.stringContaining('a bucket: options must be an object; the number'),
-    expect.stringContaining('a bucket: the option expire is unknown'),
-    'a bucket: the option limit has no effect on scan',
-    'a bucket: the option token has no effect on tx.set',
-    'a bucket: the option ttlMs has no effect on getAndDelete',
-    'a collection: the option maxLength has no effect on RPUSH',
-    'a collection: the option reverse has no effect on a loop over a hash, list or set',
-    'a collection: the option waitMs has no effect on SPOP',
-    'a lock: the option waitMs has no effect on elect',
-  ]);
-});
+    first(bucket.sortedSet('key').entries(held)),
+    bucket.transaction((tx) => tx.get('key'), held),
+    bucket.lock('inner', () => 1, held),
+    table.set({ id: 1 }, held),
+    table.page(held),
+    table.clear(held),
+    table.prepare(held),
+    queue.add('job', held),
+    queue.counts(held),
+    first(queue.jobs(held)),
+  ];
+  await Promise.all(calls.map((call) => expect(call).rejects.toThrow(/^sent$/)));
 
-test('bucket methods warn about unknown options, and suggest the right name', async () => {
-  const bucket = new BucketHandle(new WorkerTransport('default', () => Promise.resolve(1)));
-  const { set, keys } = { set: { ttl: 5000, ttlMs: 1 }, keys: { page: 7, prefix: 'a' } };
-  await bucket.set('key', 'value', set);
-  await bucket.delete('key', { w: 1 });
-  await expect(bucket.scan(keys)[Symbol.asyncIterator]().next()).rejects.toThrow();
-  expect(warnings()).toEqual([
-    'a bucket: the option ttl is unknown and has no effect; did you mean ttlMs?',
-    'a bucket: the option page is unknown and has no effect; did you mean pageSize?',
-  ]);
+  const closed = new Quoin('redis://127.0.0.1:1');
+  await closed.close();
+  for (const call of [() => closed.publish('news', 'text', held), () => closed.ready(held)])
+    await expect(call()).rejects.toMatchObject({ code: 'CLOSED' });
 });

@@ -61,7 +61,7 @@ async function listDeadLetters(tour: Tour): Promise<void> {
   const producer = bucket.queue(name, ANY_JOB);
   for (const id of ['failed', 'invalid', 'overwritten']) await producer.add(id, { id });
   await bucket.set(`queue:${name}:job:overwritten`, 'no job');
-  const queue = bucket.queue(name, VALID_JOB, { attempts: 2, backoffMs: 0 });
+  const queue = bucket.queue(name, VALID_JOB, { attempts: 2, backoffMs: 0, whenInvalid: 'dead' });
   await queue.work(failJob, { onError: () => {} }).idle();
   const letters = [];
   for await (const letter of queue.dead()) letters.push(letter);

@@ -184,7 +184,7 @@ async function prepareIndex(tour: Tour): Promise<void> {
   const error = await catchError(items.insert({ shelf: 'c', id: 5, code: 'x' }));
   tour.expect('a duplicate without a version', error?.duplicate?.index, 'byCode');
   const upgrade = (stored: unknown) => ({ ...(stored as object), size: { width: 1 } });
-  const declare = () => bucket.table(name, ITEM, { key: KEY, upgrade, version: 1 });
+  const declare = () => bucket.table(name, ITEM, { key: KEY, upgrade, version: 2 });
   await declare().prepare();
   const prepared = await tour.recordCommands(() => declare().prepare());
   tour.expect('the writes of a second prepare', prepared.filter(isWrite), []);

@@ -45,7 +45,7 @@ async function retryJobs(tour: Tour): Promise<void> {
 async function awaitNewerWorker(tour: Tour): Promise<void> {
   const { bucket, name } = tour;
   await bucket.queue(name, ANY_JOB).add('invalid', { id: 'job' });
-  const queue = bucket.queue(name, VALID_JOB, { whenInvalid: 'wait', attempts: 1 });
+  const queue = bucket.queue(name, VALID_JOB, { attempts: 1 });
   const worker = queue.work(() => {});
   tour.expect('the offers', await listPauses(tour, queue, worker, 2), [OFFERED_EVERY_MS, OFFERED_EVERY_MS]);
   tour.expect('the warnings within a minute', tour.warnings.length, 1);

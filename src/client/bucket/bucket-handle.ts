@@ -33,7 +33,7 @@ import { type Job, Schedule, warnOfJobLock } from '../locks/schedule.js';
 import { BucketQueue } from '../queues/queue.js';
 import type { JobQueue, QueueOptions } from '../queues/types.js';
 import { untilAborted } from '../signals.js';
-import type { TableDeclaration } from '../tables/layout.js';
+import { DEFAULT_TABLE_VERSION } from '../tables/layout.js';
 import { BucketTable } from '../tables/table.js';
 import type { IndexFields, KeyFields, Table, TableOptions, TableShape } from '../tables/types.js';
 import type { ApplicationClock } from '../timers.js';
@@ -386,27 +386,18 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     schema: StandardSchema<Input, Row>,
     options: TableOptions<Key, Unique, Ordered>,
   ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }> {
-    return this.createTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(
+    const table = new BucketTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(
+      this,
       name,
       schema,
       options,
     );
-  }
-
-  /** `defaultVersion` applies if the options have no version. */
-  createTable<Shape extends TableShape>(
-    name: string,
-    schema: StandardSchema<unknown, object>,
-    options: TableDeclaration,
-    defaultVersion?: number,
-  ): Table<Shape> {
-    const table = new BucketTable<Shape>(this, name, schema, options, defaultVersion);
-    this.noteTable(table, options.version ?? defaultVersion);
+    this.noteTable(table, options.version ?? DEFAULT_TABLE_VERSION);
     return table;
   }
 
   /** `Quoin` overrides this, to prepare all of its tables at once. */
-  noteTable(_table: PreparableTable, _version: number | undefined): void {}
+  noteTable(_table: PreparableTable, _version: number): void {}
 
   queue<Input, Value>(
     name: string,

@@ -41,7 +41,6 @@ import { subscribeLazily } from './lazy-subscription.js';
 import { SUBSTITUTE, type Substitution } from './substitution.js';
 
 const CALL_OPTIONS = new KnownOptions<CallOptions>('a store', { signal: true });
-const DEFAULT_TABLE_VERSION = 1;
 
 function findDefaultBucket(urlOrDirectory: string | URL): string {
   try {
@@ -85,13 +84,13 @@ export abstract class BaseQuoin implements Store {
     return this.withStore(() => Promise.resolve(), options);
   }
 
-  /** Returns a handle on a bucket. Its tables and queues have the defaults of `open`, but unknown options are errors. */
+  /** Returns a handle on a bucket. A missing bucket is reported by the first call. */
   bucket(name = this.#default.name, options?: HandleOptions): Bucket {
     const handle = name === this.#default.name ? this.#default : this.#createHandle(checkBucketName(name));
     return this.#nearCaches.getHandle(handle, options);
   }
 
-  /** Declares a table in the default bucket. An omitted `version` is 1, unless the stored table has none or 0. */
+  /** Declares a table in the default bucket. */
   table<
     Input extends object,
     Row extends object,
@@ -103,23 +102,16 @@ export abstract class BaseQuoin implements Store {
     schema: StandardSchema<Input, Row>,
     options: TableOptions<Key, Unique, Ordered>,
   ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }> {
-    return this.#default.createTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(
-      name,
-      schema,
-      options,
-      DEFAULT_TABLE_VERSION,
-    );
+    return this.#default.table(name, schema, options);
   }
 
-  /** Declares a queue in the default bucket. The default of `whenInvalid` is `wait`. */
+  /** Declares a queue in the default bucket. */
   queue<Input, Value>(
     name: string,
     schema: StandardSchema<Input, Value>,
-    options: QueueOptions = {},
+    options?: QueueOptions,
   ): JobQueue<Input, Value> {
-    // The queue rejects options that are not an object.
-    if (typeof options !== 'object') return this.#default.queue(name, schema, options);
-    return this.#default.queue(name, schema, { ...options, whenInvalid: options?.whenInvalid ?? 'wait' });
+    return this.#default.queue(name, schema, options);
   }
 
   /** Runs a transaction in the default bucket. */

@@ -12,7 +12,7 @@ export class DeclaredTables {
   }
 
   /** Of several declarations of one table, the latest one with the highest version counts. */
-  add(bucketName: string, table: PreparableTable, version = -1): void {
+  add(bucketName: string, table: PreparableTable, version: number): void {
     const name = bucketName === this.#defaultBucket ? table.name : `${bucketName}/${table.name}`;
     if (version >= (this.#tables.get(name)?.version ?? -1)) this.#tables.set(name, { table, version });
   }

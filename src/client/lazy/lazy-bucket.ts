@@ -31,7 +31,7 @@ export class LazyBucket extends ResettableBucket {
     return source.isTestStore === true ? closing : undefined;
   }
 
-  override noteTable(table: PreparableTable, version: number | undefined): void {
+  override noteTable(table: PreparableTable, version: number): void {
     this.#tables.add(this.name, table, version);
   }
 }

@@ -154,7 +154,7 @@ export class NearBucket extends BucketHandle {
     return this.#source.watch(options);
   }
 
-  override noteTable(table: PreparableTable, version: number | undefined): void {
+  override noteTable(table: PreparableTable, version: number): void {
     this.#source.noteTable(table, version);
   }
 

@@ -54,7 +54,7 @@ function parseDuration(name: string, valueMs: number): number {
 
 export function parseJobPolicy(options: QueueOptions | undefined): JobPolicy {
   QUEUE_OPTIONS.check(options);
-  const { timeoutMs, whenInvalid = 'dead' } = options ?? {};
+  const { timeoutMs, whenInvalid = 'wait' } = options ?? {};
   if (whenInvalid !== 'dead' && whenInvalid !== 'wait')
     throw new QuoinError('WRONG_ARGUMENTS', "whenInvalid must be 'dead' or 'wait'");
   return {

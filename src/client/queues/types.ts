@@ -15,7 +15,7 @@ export interface QueueOptions extends Pick<JsonOptions, 'codec' | 'upgrade'> {
   readonly timeoutMs?: number | undefined;
   /**
    * What a worker does with a job that misses its schema. With `wait`, the job keeps its attempts and is offered again every 5 s,
-   * until a worker with a newer schema takes it. Default: `wait` in `Quoin.queue`, otherwise `dead`.
+   * until a worker with a newer schema takes it. Default: `wait`.
    */
   readonly whenInvalid?: 'dead' | 'wait';
 }

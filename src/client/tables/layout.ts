@@ -40,6 +40,8 @@ export interface TableCatalog {
   readonly markOfAll?: { readonly version: number; readonly unique: string } | undefined;
 }
 
+export const DEFAULT_TABLE_VERSION = 1;
+
 const OPTIONS = new KnownOptions<TableDeclaration>('table', {
   key: true,
   unique: true,
@@ -110,7 +112,7 @@ export class TableLayout {
   #version: number | undefined;
 
   /** Throws WRONG_ARGUMENTS. */
-  constructor(name: string, options: TableDeclaration, defaultVersion?: number) {
+  constructor(name: string, options: TableDeclaration) {
     OPTIONS.check(options);
     this.name = checkStructureName('a table', name);
     this.key = checkFields('the key of a table', options?.key);
@@ -118,7 +120,7 @@ export class TableLayout {
     if (new Set(this.indexes.map((index) => index.name)).size < this.indexes.length)
       throw new QuoinError('WRONG_ARGUMENTS', `two indexes of table '${name}' have the same name`);
     this.indexedFields = [...new Set([...this.key, ...this.indexes.flatMap(({ fields }) => fields)])];
-    this.#defaultVersion = options.version === undefined ? defaultVersion : undefined;
+    this.#defaultVersion = options.version === undefined ? DEFAULT_TABLE_VERSION : undefined;
     this.#version = this.#defaultVersion ?? options.version;
     if (this.version !== undefined && !(Number.isSafeInteger(this.version) && this.version >= 0))
       throw new QuoinError(
@@ -210,7 +212,7 @@ export class TableLayout {
       `table '${this.name}' is not prepared for version ${this.version}${reason}`,
       {
         remedy:
-          'Await prepare() of the table first. If that rejects a row, correct the row through bucket.table without version.',
+          'Await prepare() of the table first. If that rejects a row, correct the row through the previous declaration of the table.',
       },
     );
   }

@@ -7,7 +7,7 @@ import { asError, QuoinError } from '../../base/errors.js';
 import { endOfPrefix, type KeyRange, rangeBefore, restOfRange, toKeyRange } from '../../base/key-range.js';
 import { checkLimit, parseFlag } from '../bucket/arguments.js';
 import { hasFields } from '../json/values.js';
-import { warn } from '../known-options.js';
+import { isFieldOfHeldLock, warn } from '../known-options.js';
 import type { TableScan } from './index-pages.js';
 import type { TableLayout } from './layout.js';
 import { encodeLeadingTuple, encodeTuple } from './tuples.js';
@@ -157,12 +157,13 @@ function toClearError(problem: string): QuoinError {
 
 const isEmptyObject = (value: unknown): boolean => hasFields(value) && Object.keys(value).length === 0;
 
-/** A read accepts an option without effect. Here it would delete more rows than the caller has meant. */
+/** A read accepts an empty bound. Here it would delete more rows than the caller has meant. */
 export function checkClearOptions(layout: TableLayout, options: unknown): void {
   if (!hasFields(options))
     throw toClearError("takes an object with options, such as { where: { user: 'ada' } }");
   for (const [name, value] of Object.entries(options)) {
-    if (!CLEAR_OPTIONS.includes(name)) throw toClearError(`has no option ${name}`);
+    if (!CLEAR_OPTIONS.includes(name) && !isFieldOfHeldLock(name, options))
+      throw toClearError(`has no option ${name}`);
     if (!CLEAR_BOUNDS.includes(name)) continue;
     if (value === undefined || value === null) throw toClearError(`has got ${value} for ${name}`);
     // An empty `to` looks as if no row came before it, but sets no bound.

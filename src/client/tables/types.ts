@@ -29,7 +29,7 @@ export interface TableOptions<Key, Unique, Ordered> extends Pick<JsonOptions, 'u
   readonly indexes?: Ordered;
   /**
    * Raise this whole number whenever the schema, `upgrade` or an index changes. `prepare` then rewrites the rows, and until it has,
-   * writes and reads of indexes reject with NOT_SUPPORTED. Without it, an index that misses rows only causes a warning.
+   * writes and reads of indexes reject with NOT_SUPPORTED. Default: 1, unless the stored table has none or 0.
    */
   readonly version?: number | undefined;
   /**

@@ -612,7 +612,7 @@ describe('the keys of a queue', () => {
 
 test('a queue has five attempts and a lease of 30 s by default, and its backoff ends at an hour', () => {
   const policy = parseJobPolicy(undefined);
-  expect(policy).toMatchObject({ attempts: 5, leaseMs: 30_000, whenInvalid: 'dead' });
+  expect(policy).toMatchObject({ attempts: 5, leaseMs: 30_000, whenInvalid: 'wait' });
   expect([1, 2, 5000].map((attempt) => computeJobBackoffMs(policy, attempt))).toEqual([
     1000, 2000, 3_600_000,
   ]);

@@ -66,12 +66,12 @@ test.each(['thread', 'network'])('get and counts show each state over the %s', a
   expect(await collect(released.dead())).toMatchObject([{ error: 'declined' }]);
 });
 
-test('a job that fails its schema keeps its attempts with whenInvalid, or its error names the option', async () => {
+test('a job that fails its schema keeps its attempts, unless whenInvalid is dead', async () => {
   const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
   onTestFinished(() => emitWarning.mockRestore());
   const queue = store.bucket().queue('q', z.string());
   for (const id of ['a', 'b']) await queue.add('text', { id });
-  const worker = openNumbers({ attempts: 1, whenInvalid: 'wait' }).work(hang);
+  const worker = openNumbers({ attempts: 1 }).work(hang);
   await worker.idle();
   await worker.stop();
   expect(await queue.get('a')).toMatchObject({ attempts: 0, value: 'text' });
@@ -79,7 +79,7 @@ test('a job that fails its schema keeps its attempts with whenInvalid, or its er
     [expect.stringContaining('waits for a newer worker'), 'QuoinWarning'],
   ]);
   await store.clock.advance(5000);
-  await openNumbers().work(hang, QUIET).idle();
+  await openNumbers({ whenInvalid: 'dead' }).work(hang, QUIET).idle();
   expect((await queue.get('a'))?.error).toContain("whenInvalid: 'wait'");
 });
 

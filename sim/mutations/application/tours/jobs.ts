@@ -75,8 +75,8 @@ export const JOB_TOUR_MUTATIONS = aimAtTours(
       ],
       [
         'invalid-job-waits',
-        'An invalid job waits by default.',
-        () => changeDefaults({ whenInvalid: 'wait' }),
+        'An invalid job waits although its queue asks for a dead letter.',
+        () => ignoreOption(BucketHandle.prototype, 'queue', 2, 'whenInvalid'),
       ],
     ],
     'job values': [
