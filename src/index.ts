@@ -22,6 +22,7 @@ export type {
   Bytes,
   CallOptions,
   ChangeOptions,
+  CompareAndSetOptions,
   DeleteOptions,
   EntriesOptions,
   Entry,

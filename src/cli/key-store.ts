@@ -30,7 +30,7 @@ export function createKeyStore(bucket: BucketHandle): KeyStore {
     readCollection: (name, args) =>
       bucket.runCommand({ name, args, key: args[0]!, isWrite: false, isBulky: true }, undefined),
     async put(key, value, ttlMs, condition) {
-      const expiry = ttlMs === undefined ? {} : { ttlMs };
+      const expiry = ttlMs === undefined ? {} : { ttlMs: ttlMs === 0 ? Number.POSITIVE_INFINITY : ttlMs };
       if (condition === 'absent')
         return (await bucket.compareAndSet(key, 'absent', value, expiry)) !== undefined;
       if (condition === 'present') return (await bucket.replace(key, value, expiry)) !== undefined;

@@ -10,6 +10,7 @@ export type {
   Bytes,
   CallOptions,
   ChangeOptions,
+  CompareAndSetOptions,
   DeleteOptions,
   EntriesOptions,
   Entry,

@@ -51,9 +51,9 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect([await bucket.touch('key', 60_000), await bucket.touch('absent', 60_000)]).toEqual([true, false]);
     expect((await bucket.getEntry('key'))?.expiresAt).toBeInstanceOf(Date);
     expect([
-      await bucket.touch('key', 0),
-      await bucket.touch('key', 0),
-      await bucket.touch('absent', 0),
+      await bucket.touch('key', Number.POSITIVE_INFINITY),
+      await bucket.touch('key', Number.POSITIVE_INFINITY),
+      await bucket.touch('absent', Number.POSITIVE_INFINITY),
     ]).toEqual([true, true, false]);
     expect((await bucket.getEntry('key'))?.expiresAt).toBeUndefined();
   });

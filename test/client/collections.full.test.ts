@@ -109,7 +109,10 @@ describe.each(WAYS)('collections over %s', (way) => {
     await hash.setMany({ brief: '1', kept: '2' });
     const touched = [hash.touch('brief', 1000), hash.touch('kept', 1000), hash.touch('none', 1000)];
     expect(await Promise.all(touched)).toEqual([true, true, false]);
-    expect([await hash.touch('kept', 0), await hash.touch('kept', 0)]).toEqual([true, true]);
+    expect([
+      await hash.touch('kept', Number.POSITIVE_INFINITY),
+      await hash.touch('kept', Number.POSITIVE_INFINITY),
+    ]).toEqual([true, true]);
     store.machine.nowMs += 2000;
     expect([await hash.toObject(), await bucket.touch('key', 1000)]).toEqual([{ kept: '2' }, true]);
     store.machine.nowMs += 2000;

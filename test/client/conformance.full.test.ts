@@ -76,7 +76,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     const { store } = open.nodes[0]!;
     store.nowMs = () => now;
     await bucket.set('brief', 'x', { ttlMs: 90_001 });
-    await bucket.set('endless', 'x', { ttlMs: 0 });
+    await bucket.set('endless', 'x', { ttlMs: Number.POSITIVE_INFINITY });
     expect((await bucket.getEntry('brief'))?.expiresAt).toEqual(new Date(now + 90_001));
     expect((await bucket.getEntry('endless'))?.expiresAt).toBeUndefined();
     store.nowMs = () => Date.now();

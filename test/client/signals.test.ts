@@ -31,7 +31,7 @@ const ON_VALUES = {
 } satisfies Arguments<JsonBucket<string>>;
 const BUCKET = {
   ...ON_VALUES,
-  ...{ getText: ['k'], increment: ['k', 1], touch: ['k', 0], getAndDelete: ['k'] },
+  ...{ getText: ['k'], increment: ['k', 1], touch: ['k', Number.POSITIVE_INFINITY], getAndDelete: ['k'] },
   ...{ scan: [], scanBytes: [], lock: ['l', () => 1], elect: ['e', () => 1] },
 } satisfies Arguments<Bucket>;
 const HASH = {
@@ -44,7 +44,13 @@ const HASH = {
     setMany: [{ f: '1' }],
     clear: [],
   },
-  ...{ setIfAbsent: ['f', '1'], increment: ['f', 1], touch: ['f', 0], delete: ['f'], deleteMany: [['f']] },
+  ...{
+    setIfAbsent: ['f', '1'],
+    increment: ['f', 1],
+    touch: ['f', Number.POSITIVE_INFINITY],
+    delete: ['f'],
+    deleteMany: [['f']],
+  },
   ...{ toObject: [], keys: [], values: [], entries: [] },
 } satisfies Arguments<HashHandle>;
 const LIST = {

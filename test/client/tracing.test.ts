@@ -62,7 +62,7 @@ test('the span of a failed call has its error code', async () => {
 });
 
 test('a compareAndSet that does not match is not an error span', async () => {
-  expect(await client.bucket().compareAndSet('a', 5, 'x')).toBe(undefined);
+  expect(await client.bucket().compareAndSet('a', 5, 'x', { ttlMs: 1000 })).toBe(undefined);
   expect(spans.getFinishedSpans().map(({ status }) => status.code)).toEqual([SpanStatusCode.UNSET]);
 });
 

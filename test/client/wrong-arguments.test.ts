@@ -8,6 +8,8 @@ import { MachineStore } from '../support/nodes/machine-store.js';
 
 const MAX = Number.MAX_SAFE_INTEGER;
 const NOT_WHOLE = [null, '5', 1.5, Number.NaN, Number.POSITIVE_INFINITY, 5n, new Date(5), MAX + 1];
+const NEVER_MS = Number.POSITIVE_INFINITY;
+const NOT_TTLS = [...NOT_WHOLE.filter((value) => value !== NEVER_MS), 0, -1, -NEVER_MS];
 const NOT_BYTES = [undefined, null, 5, {}, ['a']];
 const NOT_SIGNALS = [null, 5000, new AbortController()];
 const SIGNALS = [undefined, new AbortController().signal];
@@ -24,13 +26,13 @@ type Row = readonly [
 const TABLE: readonly Row[] = [
   ['key', (bucket, key) => bucket.delete(key), NOT_BYTES, ['', new Uint8Array(1)]],
   ['value', (bucket, value) => bucket.set('key', value), NOT_BYTES, ['']],
-  ['TTL', (bucket, ttlMs) => bucket.set('key', '2', { ttlMs }), [...NOT_WHOLE, -1], [undefined, 0]],
-  ['TTL of touch', (bucket, ttlMs) => bucket.touch('key', ttlMs), [...NOT_WHOLE, undefined, -1], [0, 5]],
+  ['TTL', (bucket, ttlMs) => bucket.set('key', '2', { ttlMs }), NOT_TTLS, [undefined, NEVER_MS]],
+  ['TTL of touch', (bucket, ttlMs) => bucket.touch('key', ttlMs), [...NOT_TTLS, undefined], [NEVER_MS, 5]],
   [
     'TTL of a field',
     (bucket, ttlMs) => bucket.hash('hash').touch('a', ttlMs),
-    [...NOT_WHOLE, undefined],
-    [0],
+    [...NOT_TTLS, undefined],
+    [NEVER_MS],
   ],
   ['increment', (bucket, by) => bucket.increment('key', by), NOT_WHOLE, [undefined, 0, -MAX]],
   [

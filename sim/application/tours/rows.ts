@@ -101,7 +101,9 @@ async function expireRows(tour: Tour): Promise<void> {
   await products.set({ id: 1, code: 'b' }, { keepTtl: true });
   const [row = Number.NaN, entry = Number.NaN] = [await readExpiry('row'), await readExpiry('index')];
   tour.expect(`the entry expires at ${entry}, not before its row at ${row}`, entry >= row, true);
-  await products.set({ id: 1, code: 'b' });
+  const unnamed = await catchCode(products.set({ id: 1, code: 'b' }));
+  tour.expect('a write that names no expiry', unnamed, 'WRONG_ARGUMENTS');
+  await products.set({ id: 1, code: 'b' }, { ttlMs: Number.POSITIVE_INFINITY });
   tour.expect('a replaced row', [await readExpiry('row'), await readExpiry('index')], [undefined, undefined]);
 }
 

@@ -62,6 +62,7 @@ const METHOD_OPTIONS = {
   get: [...KEY_OPTIONS, 'maxStalenessMs'],
   has: KEY_OPTIONS,
   set: [...KEY_OPTIONS, 'ttlMs'],
+  compareAndSet: [...KEY_OPTIONS, 'ttlMs', 'keepTtl'],
   delete: KEY_OPTIONS,
   increment: [...KEY_OPTIONS, 'ttlMs'],
   touch: KEY_OPTIONS,
@@ -152,7 +153,7 @@ export function parseWatchOptions(options: WatchOptions): {
   );
 }
 
-/** Returns the TTL in milliseconds, or undefined for the bucket's default. */
+/** Returns the TTL as `checkTtl` does, or undefined for the bucket's default. */
 export function parseTtl(options: ExpiryOptions | undefined): number | undefined {
   const ttlMs = options?.ttlMs;
   return ttlMs === undefined ? undefined : checkTtl(ttlMs);
@@ -166,9 +167,15 @@ export function parseKeptTtl(options: TransactionSetOptions | undefined): number
   throw new QuoinError('WRONG_ARGUMENTS', 'keepTtl must be true or false, and excludes ttlMs');
 }
 
+/** Returns the TTL as the transports carry it, with 0 for none. A caller's 0 is rejected: it may mean "never" or "no time left". */
 export function checkTtl(ttlMs: number): number {
-  if (Number.isInteger(ttlMs) && ttlMs >= 0 && ttlMs <= MAX_TTL_MS) return ttlMs;
-  throw new QuoinError('WRONG_ARGUMENTS', 'ttlMs must be a whole number of milliseconds, 0 for none');
+  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= MAX_TTL_MS) return ttlMs;
+  if (ttlMs === Number.POSITIVE_INFINITY) return 0;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    'ttlMs must be a whole number of milliseconds from 1 on, or Infinity for no expiry',
+    { remedy: 'Pass Infinity for a value that never expires. Delete a value that has no time left.' },
+  );
 }
 
 /** Returns the fencing token of a lock, or undefined if the call has none. */

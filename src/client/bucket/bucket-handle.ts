@@ -47,6 +47,7 @@ import {
   checkSum,
   checkTtl,
   parseFencingToken,
+  parseKeptTtl,
   parseMaxStaleness,
   parsePageSize,
   parseQuorumSize,
@@ -58,6 +59,7 @@ import {
   type Bucket,
   type Bytes,
   type ChangeOptions,
+  type CompareAndSetOptions,
   copyToBuffer,
   type DeleteOptions,
   type EntriesOptions,
@@ -79,7 +81,9 @@ import type {
 } from './bucket-transport.js';
 import { ChangeIterator, type WatchOptions } from './changes.js';
 import { Computations } from './computations.js';
+import { namesExpiry } from './expiry.js';
 import { addKeyToError } from './key-errors.js';
+import { checkVersionExpiry, setKeepingExpiry } from './versioned-write.js';
 
 export type PreparableTable = Pick<Table<TableShape>, 'name' | 'prepare'>;
 
@@ -185,7 +189,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     const args = { ttlMs: checkTtl(ttlMs), token: parseFencingToken(options) };
     const isChanged = await this.write('touch', key, args, options?.signal);
     // Removing the TTL reports no change for a key that has none, so check whether the key exists.
-    return isChanged || (ttlMs === 0 && (await this.has(key, options)));
+    return isChanged || (args.ttlMs === 0 && (await this.has(key, options)));
   }
 
   async getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
@@ -197,10 +201,17 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     key: Bytes,
     expected: number | 'absent',
     value: Bytes,
-    options?: ExpiryOptions,
+    options?: CompareAndSetOptions,
   ): Promise<number | undefined> {
-    checkBucketOptions('set', options);
-    return await this.#setIf(checkExpectedVersion(expected), key, value, options);
+    checkBucketOptions('compareAndSet', options);
+    checkExpectedVersion(expected);
+    const keepsExpiry = parseKeptTtl(options) === 'keep';
+    if (expected === 'absent' || (!keepsExpiry && namesExpiry(options)))
+      return await this.#setIf(expected, key, value, options);
+    const [ownKey, ownValue] = [copyToBuffer(key), copyToBuffer(value)];
+    if (keepsExpiry) return await setKeepingExpiry(this, ownKey, expected, ownValue, options ?? {});
+    await checkVersionExpiry(this, ownKey, expected, options?.signal);
+    return await this.#setIf(expected, ownKey, ownValue, options);
   }
 
   /** Writes only when the key exists. Returns the new version, or undefined when it does not. */
@@ -341,6 +352,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
 
   async getOrSet(key: Bytes, compute: () => Bytes | Promise<Bytes>, options?: WriteOptions): Promise<Buffer> {
     checkBucketOptions('getOrSet', options);
+    parseTtl(options);
     return await this.#computations.getOrSet(this, key, compute, options);
   }
 

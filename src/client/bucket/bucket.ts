@@ -52,8 +52,13 @@ export interface ReadOptions extends CallOptions {
 }
 
 export interface ExpiryOptions extends ChangeOptions {
-  /** Time to live in milliseconds, a whole number; 0: none. Default: the bucket's. */
+  /** Time to live in milliseconds, a whole number from 1 on, or `Infinity` for no expiry. Default: the bucket's. */
   readonly ttlMs?: number;
+}
+
+export interface CompareAndSetOptions extends ExpiryOptions {
+  /** The key keeps its expiry, and a new one gets the bucket's time to live. It excludes `ttlMs`. */
+  readonly keepTtl?: boolean;
 }
 
 export interface DeleteOptions extends ChangeOptions {
@@ -127,7 +132,7 @@ export interface JsonBucket<Input, Output = Input> {
     key: Bytes,
     expected: number | 'absent',
     value: Input,
-    options?: ExpiryOptions,
+    options?: CompareAndSetOptions,
   ): Promise<number | undefined>;
   getOrSet(key: Bytes, compute: () => Input | Promise<Input>, options?: WriteOptions): Promise<Output>;
   has(key: Bytes, options?: HasOptions): Promise<boolean>;
@@ -164,13 +169,14 @@ export interface Bucket {
   delete(key: Bytes, options?: DeleteOptions): Promise<boolean>;
   /**
    * Writes only when the key still has the expected version (`'absent'`: when there is no such key). Returns the new
-   * version, or undefined when another client has written it since. Eventual buckets refuse it with READ_MODIFY_WRITE.
+   * version, or undefined when another client has written it since. It rejects if it would remove an expiry, and has neither
+   * `ttlMs` nor `keepTtl`. Eventual buckets refuse it with READ_MODIFY_WRITE.
    */
   compareAndSet(
     key: Bytes,
     expected: number | 'absent',
     value: Bytes,
-    options?: ExpiryOptions,
+    options?: CompareAndSetOptions,
   ): Promise<number | undefined>;
   /**
    * Adds an integer to the one that the key holds as text, and returns the sum. A missing key counts as 0 and gets `ttlMs`; an
@@ -178,7 +184,7 @@ export interface Bucket {
    * and `transaction`. A sum outside ±(2^53 - 1) is written, but rejects with WRONG_ARGUMENTS.
    */
   increment(key: Bytes, by?: number, options?: ExpiryOptions): Promise<number>;
-  /** Sets the key's time to live in milliseconds; 0 means that it never expires. Returns whether the key exists. */
+  /** Sets the key's time to live in milliseconds; `Infinity` means that it never expires. Returns whether the key exists. */
   touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean>;
   /** Removes the key and returns the value that it had. */
   getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined>;

@@ -79,9 +79,9 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
 
   async touch(field: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
     const fields = ['FIELDS', '1', copyToBuffer(field)];
-    const reply = await (ttlMs === 0
+    const reply = await (checkTtl(ttlMs) === 0
       ? this.#key.write('HPERSIST', fields, options)
-      : this.#key.write('HPEXPIRE', [String(checkTtl(ttlMs)), ...fields], options));
+      : this.#key.write('HPEXPIRE', [String(ttlMs), ...fields], options));
     return decodeIntegerReply(decodeListReply(reply)[0]) !== NO_FIELD;
   }
 

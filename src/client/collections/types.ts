@@ -52,7 +52,7 @@ export interface HashHandle<Value = string, Input = Value>
   setIfAbsent(field: Bytes, value: Input, options?: ChangeOptions): Promise<boolean>;
   /** Adds a whole number, 1 by default, and returns the sum. A missing field counts as 0. */
   increment(field: Bytes, by?: number, options?: ChangeOptions): Promise<number>;
-  /** Sets the time to live of one field in milliseconds; 0 means that it never expires. Returns whether the field exists. */
+  /** Sets the time to live of one field in milliseconds; `Infinity` means that it never expires. Returns whether the field exists. */
   touch(field: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean>;
   /** Returns whether the field existed. */
   delete(field: Bytes, options?: ChangeOptions): Promise<boolean>;

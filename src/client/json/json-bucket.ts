@@ -5,11 +5,11 @@ import {
   type Bucket,
   type Bytes,
   type ChangeOptions,
+  type CompareAndSetOptions,
   copyToBuffer,
   type DeleteOptions,
   type EntriesOptions,
   type Entry,
-  type ExpiryOptions,
   type HasOptions,
   type JsonBucket,
   type JsonChange,
@@ -112,7 +112,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     key: Bytes,
     expected: number | 'absent',
     value: Input,
-    options?: ExpiryOptions,
+    options?: CompareAndSetOptions,
   ): Promise<number | undefined> {
     const own = copyToBuffer(key);
     return await this.bucket.compareAndSet(own, expected, await this.#encode(own, value), options);

@@ -48,7 +48,8 @@ export class LastRun {
   /** Returns false if the record has changed since it was read. */
   async write({ key, version }: Omit<RunRecord, 'timeMs'>, timeMs: number): Promise<boolean> {
     const value = new Date(timeMs).toISOString();
-    const isWritten = (await this.#bucket.compareAndSet(key, version, value, { ttlMs: 0 })) !== undefined;
+    const expiry = { ttlMs: Number.POSITIVE_INFINITY };
+    const isWritten = (await this.#bucket.compareAndSet(key, version, value, expiry)) !== undefined;
     if (isWritten && key === this.#fallbackKey && version === 'absent')
       this.#report(this.#toCollisionError(`so it now uses ${quoteKeyText(key)}`));
     return isWritten;

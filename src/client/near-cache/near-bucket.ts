@@ -1,6 +1,6 @@
 /** A bucket whose reads are answered from memory while the cluster says that nothing has changed. */
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
-import { checkBucketOptions, parseMaxStaleness } from '../bucket/arguments.js';
+import { checkBucketOptions, parseMaxStaleness, parseTtl } from '../bucket/arguments.js';
 import {
   type Bytes,
   type ChangeOptions,
@@ -112,6 +112,8 @@ export class NearBucket extends BucketHandle {
     compute: () => Bytes | Promise<Bytes>,
     options?: WriteOptions,
   ): Promise<Buffer> {
+    checkBucketOptions('getOrSet', options);
+    parseTtl(options);
     const own = copyToBuffer(key);
     const existing = await this.get(own, { signal: options?.signal });
     return existing ?? (await this.#invalidate(own, () => this.#source.getOrSet(own, compute, options)));
@@ -131,6 +133,7 @@ export class NearBucket extends BucketHandle {
       name: this.name,
       storeIdentity: this.storeIdentity,
       clock: this.clock,
+      transport: this.transport,
       getEntry: (key: Bytes, reading?: ReadOptions) => this.#source.getEntry(key, reading),
       entries: this.#source.entries.bind(this.#source),
       runCommand: this.#source.runCommand.bind(this.#source),

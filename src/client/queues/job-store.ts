@@ -178,7 +178,7 @@ export class JobStore {
       this.toKey(`job:${delivery.id}`),
       expected,
       JSON.stringify(started),
-      { ...this.#options, ttlMs: 0 },
+      { ...this.#options, ttlMs: Number.POSITIVE_INFINITY },
     );
     return version === undefined ? undefined : { ...delivery, ...started, version };
   }

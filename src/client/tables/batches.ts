@@ -1,5 +1,6 @@
 /** Works on more rows than one transaction can hold, with a transaction for each batch. */
 import { QuoinError } from '../../base/errors.js';
+import { LostExpiryError, namesExpiry } from '../bucket/expiry.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
@@ -8,6 +9,7 @@ import type { TransactionEntry } from '../transactions/types.js';
 import { groupIntoBatches } from './reader.js';
 import type { EncodedRow } from './row-format.js';
 import { quoteTuple } from './tuples.js';
+import type { RowWriteOptions } from './types.js';
 import { isUnindexable, type RowTtl, type TableParts, TableWriter } from './writer.js';
 
 export const BATCH_ROWS = 100;
@@ -38,6 +40,7 @@ async function* runBatch<Row extends { readonly id: string }, Result>(
       options,
     );
   } catch (error) {
+    if (error instanceof LostExpiryError) throw error;
     if (rows.length === 1 && isUnindexable(error))
       throw new QuoinError(
         error.code,
@@ -131,7 +134,7 @@ export class RowBatchWriter {
     this.#table = table;
   }
 
-  async set(rows: readonly EncodedRow[], ttlMs: RowTtl, options: ChangeOptions): Promise<void> {
+  async set(rows: readonly EncodedRow[], ttlMs: RowTtl, options: RowWriteOptions): Promise<void> {
     let writtenRows = 0;
     try {
       while (writtenRows < rows.length)
@@ -152,7 +155,7 @@ export class RowBatchWriter {
   async *#setBatch(
     batch: readonly EncodedRow[],
     ttlMs: RowTtl,
-    options: ChangeOptions,
+    options: RowWriteOptions,
   ): AsyncIterable<number> {
     // A few new rows are no sign of an import, and a caller who keeps expiries expects rows that exist.
     const guesses = this.#newRows >= BATCH_ROWS && ttlMs !== 'keep';
@@ -163,7 +166,7 @@ export class RowBatchWriter {
     if (guesses) this.#newRows = 0;
     const write = async (writer: TableWriter, rows: readonly EncodedRow[]) => ({
       count: rows.length,
-      areNew: await writer.set(rows, ttlMs),
+      areNew: await writer.set(rows, ttlMs, namesExpiry(options)),
     });
     for await (const { count, areNew } of runBatch(this.#table, batch, write, options)) {
       this.#newRows = areNew && count === batch.length && !guesses ? this.#newRows + count : 0;

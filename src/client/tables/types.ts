@@ -59,9 +59,9 @@ export type RowKey<Row, Fields> =
   | (Fields extends readonly [infer Only extends keyof Row] ? NonNullable<Row[Only]> : never);
 
 export interface RowWriteOptions extends ChangeOptions {
-  /** Time to live in milliseconds; 0: none. Default: the bucket's, while `update` keeps the row's expiry. */
+  /** Time to live in milliseconds, or `Infinity` for no expiry. Default: the bucket's, while `update` keeps the row's expiry. */
   readonly ttlMs?: number;
-  /** An existing row keeps its expiry. It excludes `ttlMs`. */
+  /** An existing row keeps its expiry. It excludes `ttlMs`. A `set` that has neither rejects if it would remove an expiry. */
   readonly keepTtl?: boolean;
 }
 

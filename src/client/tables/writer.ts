@@ -9,6 +9,7 @@
  */
 
 import { invariant, QuoinError } from '../../base/errors.js';
+import { hasBucketTtl, LostExpiryError } from '../bucket/expiry.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { InvalidValueError } from '../json/invalid-value-error.js';
@@ -140,7 +141,7 @@ export class TableWriter {
   }
 
   /** Writes all rows in their order, or none. Returns whether all of them were new. */
-  async set(rows: readonly EncodedRow[], ttlMs: RowTtl): Promise<boolean> {
+  async set(rows: readonly EncodedRow[], ttlMs: RowTtl, isExpiryNamed: boolean): Promise<boolean> {
     if (rows.length > 1) {
       const unique = (await this.readCatalog()).indexes.filter(({ isUnique }) => isUnique);
       await Promise.all(
@@ -152,6 +153,7 @@ export class TableWriter {
       for (const row of rows) {
         const old = await this.#readForWrite(row.id);
         areNew &&= old === undefined;
+        if (!isExpiryNamed && old?.expiresAt !== undefined) await this.#requireBucketTtl(row.id);
         await this.#put(row, old, ttlMs);
       }
     });
@@ -386,6 +388,13 @@ export class TableWriter {
     this.#warnOfUnbuilt(indexes);
     const stored = old === undefined ? row.stored : await this.#format.keepUnknownFields(row, old.value);
     await this.#replace(indexes, row.id, old, stored, ttlMs);
+  }
+
+  /** Only the bucket's TTL lets a row go on expiring after a write that names no expiry. */
+  async #requireBucketTtl(id: string): Promise<void> {
+    if (await hasBucketTtl(this.#buffer.source, this.#buffer.signal)) return;
+    const { name, rowPrefix } = this.#layout;
+    throw new LostExpiryError(rowPrefix + id, `row ${quoteTuple(id)} of table '${name}'`);
   }
 
   #checkId(id: string, row: EncodedRow): EncodedRow {

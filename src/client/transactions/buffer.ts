@@ -15,6 +15,7 @@ import { isInRange, type KeyRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { checkSum } from '../bucket/arguments.js';
 import { type Bytes, copyToBuffer, type Entry, type KeyedEntry } from '../bucket/bucket.js';
+import { hasBucketTtl, LostExpiryError } from '../bucket/expiry.js';
 import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import type { CommandArg } from '../collections/collection-key.js';
 import type { CollectionCommand } from '../collections/command.js';
@@ -25,6 +26,8 @@ import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
 import type { TransactionEntry } from './types.js';
 
 const INTEGER = /^(0|-?[1-9]\d{0,18})$/;
+/** Bounds the reads of expiries that one run has in flight. */
+const EXPIRY_READS = 1000;
 
 interface UnreadWrite {
   readonly key: Buffer;
@@ -41,12 +44,20 @@ type CreateLastWrite = (hasFreeKey: boolean) => {
 
 interface BufferedKey extends TransactionStep {
   fetched?: Promise<Entry | undefined>;
+  /** Whether the run has looked at the key, or at its own write to it. */
+  isSeen?: boolean;
+  /** The TTL that a change has replaced without naming another; `keep` is the stored expiry, if there is one. */
+  droppedTtlMs?: number | 'keep' | undefined;
   /** Resolves when all calls on the key so far have taken effect. */
   lastCall: Promise<unknown>;
 }
 
 const RESOLVED = Promise.resolve(undefined);
 const ignore = (): void => {};
+
+function mayLoseExpiry({ write, droppedTtlMs = 0 }: BufferedKey): boolean {
+  return droppedTtlMs !== 0 && typeof write === 'object' && write.ttlMs === undefined;
+}
 
 function explainReadAfterWrite(key: Buffer): QuoinError {
   return new QuoinError(
@@ -181,6 +192,7 @@ export class TransactionBuffer {
 
   has(key: Bytes): Promise<boolean> {
     return this.#enqueue(key, async (step) => {
+      step.isSeen = true;
       if (step.commands.length > 0) throw explainReadAfterWrite(step.key);
       return step.write === undefined ? await this.#isStored(step) : step.write !== 'delete';
     });
@@ -228,6 +240,7 @@ export class TransactionBuffer {
     // The commit walks a key once for each range that has it.
     if (listed !== undefined && this.#keys.has(key.toString('latin1'))) this.#countOperation();
     return this.#enqueue(key, async (step) => {
+      step.isSeen = true;
       if (listed !== undefined) this.#observe(step, listed.version);
       if (step.write === 'delete' || step.commands.length > 0) return undefined;
       if (step.write !== undefined) return { value: step.write.value, version: undefined };
@@ -256,15 +269,28 @@ export class TransactionBuffer {
     });
   }
 
-  set(key: Bytes, value: Buffer | Promise<Buffer>, ttlMs: number | 'keep' | undefined): void {
+  /** With `protectsExpiry`, the run fails if it has seen the key, and ends without the expiry that the key had. */
+  set(
+    key: Bytes,
+    value: Buffer | Promise<Buffer>,
+    ttlMs: number | 'keep' | undefined,
+    protectsExpiry = false,
+  ): void {
     // The encoding may fail before earlier calls on the key have ended.
     Promise.resolve(value).catch(ignore);
-    void this.#enqueueWrite(key, async (step) => this.#put(step, await value, ttlMs));
+    void this.#enqueueWrite(key, async (step) => {
+      const droppedTtlMs =
+        protectsExpiry && step.isSeen === true ? await this.#resolveKeptTtl(step) : undefined;
+      step.droppedTtlMs =
+        protectsExpiry || ttlMs === 'keep' ? (droppedTtlMs ?? step.droppedTtlMs) : undefined;
+      await this.#put(step, await value, ttlMs);
+    });
   }
 
   delete(key: Bytes): void {
     void this.#enqueueWrite(key, async (step) => {
       step.write = 'delete';
+      step.droppedTtlMs = undefined;
       step.newTtlMs = undefined;
       step.commands = [];
     });
@@ -311,7 +337,26 @@ export class TransactionBuffer {
     // A function that was called without `await` continues once its read is answered. It must fail before the commit.
     await new Promise<void>(this.source.clock.runtime.defer);
     if (this.#failures.length > 0) throw this.#failures[0];
+    const changed = [...this.#keys.values()].filter(mayLoseExpiry);
+    if (changed.length > 0) await this.#checkExpiries(changed);
     this.#applyLastWrites();
+  }
+
+  /** This waits for the end of the run, because a `touch` may follow the write. A range lists no expiries, so its keys are fetched. */
+  async #checkExpiries(changed: readonly BufferedKey[]): Promise<void> {
+    for (let at = 0; at < changed.length; at += EXPIRY_READS) {
+      const steps = changed.slice(at, at + EXPIRY_READS);
+      const expiring = await Promise.all(steps.map((step) => this.#hasDroppedExpiry(step)));
+      const lost = steps[expiring.indexOf(true)];
+      if (lost === undefined) continue;
+      if (await hasBucketTtl(this.source, this.signal)) return;
+      throw new LostExpiryError(lost.key);
+    }
+  }
+
+  async #hasDroppedExpiry(step: BufferedKey): Promise<boolean> {
+    if (step.droppedTtlMs !== 'keep') return true;
+    return !(await this.#isCollection(step)) && (await this.#fetch(step))?.expiresAt !== undefined;
   }
 
   #enqueue<Result>(key: Bytes, call: (step: BufferedKey) => Promise<Result>): Promise<Result> {
@@ -381,6 +426,7 @@ export class TransactionBuffer {
 
   async #readCurrent(step: BufferedKey): Promise<TransactionEntry | undefined> {
     const { key, write, commands } = step;
+    step.isSeen = true;
     if (commands.length > 0)
       throw new QuoinError(
         'WRONG_TYPE',

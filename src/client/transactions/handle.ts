@@ -9,6 +9,7 @@ import {
 } from '../bucket/arguments.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import { isDerivedRecord } from '../bucket/derived-keys.js';
+import { namesExpiry } from '../bucket/expiry.js';
 import { TEXT_CODEC } from '../collections/codecs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
 import { decodePages } from '../json/invalid-values.js';
@@ -96,7 +97,7 @@ function createHandle<Input, Output>(
     set: (key, value, options) => {
       checkBucketOptions('tx.set', options);
       const ttlMs = parseKeptTtl(options);
-      buffer.set(key, format.encode(key, value), ttlMs);
+      buffer.set(key, format.encode(key, value), ttlMs, !namesExpiry(options));
     },
     delete: (key) => buffer.delete(key),
     increment: (key, by = 1, options = {}) => {

@@ -2,6 +2,7 @@
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket/bucket.js';
+import type { ExpiringBucket } from '../bucket/expiry.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import {
   type CollectionCommand,
@@ -10,11 +11,9 @@ import {
 } from '../collections/command.js';
 
 export interface TransactionSource
-  extends Pick<Bucket, 'name' | 'getEntry' | 'entries'>,
-    Pick<CollectionCommandRunner, 'clock' | 'runCommand'> {
-  /** All handles of one store have the same object here. */
-  readonly storeIdentity: object;
-}
+  extends ExpiringBucket,
+    Pick<Bucket, 'getEntry' | 'entries'>,
+    Pick<CollectionCommandRunner, 'runCommand'> {}
 
 const COUNTING_COMMANDS = ['HLEN', 'HEXISTS', 'LLEN', 'SCARD', 'SISMEMBER', 'ZCARD', 'ZCOUNT', 'XLEN'];
 

@@ -19,7 +19,7 @@ import type { Table, TableShape, TransactionTable } from '../tables/types.js';
 type Fields<Input> = Readonly<Record<string, Input>> | Iterable<readonly [field: Bytes, value: Input]>;
 
 export interface TransactionSetOptions {
-  /** Time to live in milliseconds, a whole number; 0: none. Default: the bucket's. */
+  /** Time to live in milliseconds, a whole number from 1 on, or `Infinity` for no expiry. Default: the bucket's. */
   readonly ttlMs?: number;
   /** An existing key keeps its expiry, and a new one gets the bucket's time to live. It excludes `ttlMs`. */
   readonly keepTtl?: boolean;
@@ -62,8 +62,9 @@ export interface JsonTransaction<Input, Output = Input> {
    * part that the loop has read, including a new key. The bucket's keys must live together.
    */
   entries(options?: TransactionRangeOptions): AsyncIterable<TransactionKeyedEntry<Output>>;
-  /** Sets the time to live of a value or a collection in milliseconds; 0 means that it never expires. */
+  /** Sets the time to live of a value or a collection in milliseconds; `Infinity` means that it never expires. */
   touch(key: Bytes, ttlMs: number): void;
+  /** The transaction rejects if this would remove the expiry of a key that it has read, and has neither `ttlMs` nor `keepTtl`. */
   set(key: Bytes, value: Input, options?: TransactionSetOptions): void;
   /** Removes a value or a collection. */
   delete(key: Bytes): void;

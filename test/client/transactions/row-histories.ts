@@ -203,7 +203,7 @@ export async function recordRowHistory(
   const setMany = (rows: Row[]) =>
     (options.forgetsBatches === true ? declare() : table).setMany(
       rows,
-      pick([{}, { ttlMs: 9e9 }, { keepTtl: true }]),
+      pick([{ keepTtl: false }, { ttlMs: 9e9 }, { keepTtl: true }]),
     );
   const drawRange = () => ({ limit: 1 + draw(20), reverse: draw(3) === 0 });
   const { transport } = bucket as BucketHandle;

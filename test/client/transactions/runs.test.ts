@@ -227,7 +227,7 @@ describe('a key with a TTL of 9 s', () => {
 
   test.each<[string, (tx: Transaction) => unknown, number | undefined]>([
     ['touch', (tx) => tx.touch('k', 1000), 1000],
-    ['touch with 0', (tx) => tx.touch('k', 0), undefined],
+    ['touch with Infinity', (tx) => tx.touch('k', Number.POSITIVE_INFINITY), undefined],
     ['set and touch', (tx) => [tx.set('k', '1', { ttlMs: 5000 }), tx.touch('k', 1000)], 1000],
     ['touch and set', (tx) => [tx.touch('k', 1000), tx.set('k', '1')], undefined],
     ['touch and a set that keeps it', (tx) => [tx.touch('k', 1000), tx.set('k', '1', KEEP)], 1000],

@@ -139,7 +139,7 @@ describe('after a rollback', () => {
     await old.update(201, { mail: 'ada' });
     for (const [id, ttlMs] of [
       [202, 600_000],
-      [204, 0],
+      [204, Number.POSITIVE_INFINITY],
     ] as const)
       await bucket.transaction(async (tx) => {
         await tx.table(old).set({ id }, { ttlMs });

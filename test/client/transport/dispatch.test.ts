@@ -288,7 +288,7 @@ test.each([
   const writes = [
     bucket.set('k', 'v', options),
     bucket.setMany([['k', 'v']], options),
-    bucket.compareAndSet('k', 1, 'v', options),
+    bucket.compareAndSet('k', 1, 'v', { ...options, ttlMs: 1000 }),
     bucket.replace('k', 'v', options),
     bucket.delete('k', options),
     bucket.increment('k', 1, options),

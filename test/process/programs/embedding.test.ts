@@ -206,7 +206,7 @@ describe('a cluster in this process', () => {
     expect(await client.getEntry('hour')).toEqual(entry);
     await client.set('soon', 'x', { ttlMs: 400 });
     await brief.set('own', 'x');
-    await brief.set('endless', 'x', { ttlMs: 0 });
+    await brief.set('endless', 'x', { ttlMs: Number.POSITIVE_INFINITY });
     for (const [where, key] of [
       [bucket, 'soon'],
       [brief, 'own'],

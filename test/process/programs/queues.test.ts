@@ -260,7 +260,7 @@ test('index entries expire with a row that one transaction sets and updates in a
     indexes: { byAge: ['age'] },
   });
   await bucket.transaction(async (tx) => {
-    for (const [id, options] of [{}, { ttlMs: MINUTE_MS }, { ttlMs: 0 }].entries()) {
+    for (const [id, options] of [{}, { ttlMs: MINUTE_MS }, { ttlMs: Number.POSITIVE_INFINITY }].entries()) {
       await tx.table(table).set({ id, age: 1 }, options);
       await tx.table(table).update(id, () => ({ id, age: 2 }));
     }
