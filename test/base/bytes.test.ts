@@ -35,8 +35,8 @@ function encode(fields: readonly Field[]): Buffer {
 }
 
 describe('writer and reader', () => {
-  test('every sequence of fields is read as it was written', () => {
-    fc.assert(
+  test('every sequence of fields is read as it was written', async () => {
+    await fc.assert(
       fc.property(fc.array(field), (fields) => {
         const reader = new ByteReader(encode(fields));
         for (const { kind, value } of fields)
@@ -46,8 +46,8 @@ describe('writer and reader', () => {
     );
   });
 
-  test('a truncated encoding is refused, wherever it is cut', () => {
-    fc.assert(
+  test('a truncated encoding is refused, wherever it is cut', async () => {
+    await fc.assert(
       fc.property(fc.array(field, { minLength: 1, maxLength: 5 }), (fields) => {
         const whole = encode(fields);
         for (let length = 0; length < whole.length; length++) {
@@ -61,12 +61,12 @@ describe('writer and reader', () => {
     );
   });
 
-  test('arbitrary bytes are read within bounds or refused with a decode error', () => {
+  test('arbitrary bytes are read within bounds or refused with a decode error', async () => {
     const kinds = fc.array(
       fc.constantFrom<Field['kind']>('u8', 'u16', 'u32', 'varint', 'f64', 'bytes', 'string'),
       { maxLength: 20 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), kinds, (data, order) => {
         const reader = new ByteReader(Buffer.from(data));
         try {
@@ -93,8 +93,8 @@ describe('writer and reader', () => {
 });
 
 describe('varint', () => {
-  test('varintBytes returns the encoded length', () => {
-    fc.assert(
+  test('varintBytes returns the encoded length', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const writer = new ByteWriter();
         writer.varint(value);
@@ -114,8 +114,8 @@ describe('varint', () => {
 });
 
 describe('handing over', () => {
-  test('the bytes from take are not changed by later writes', () => {
-    fc.assert(
+  test('the bytes from take are not changed by later writes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 5000 }), fc.uint8Array({ maxLength: 5000 }), (first, second) => {
         const writer = new ByteWriter(16);
         writer.raw(first);

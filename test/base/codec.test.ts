@@ -87,8 +87,8 @@ const shape: Codec<Shape> = variants('kind', {
 });
 
 describe('a table of fields', () => {
-  test('reads every message as it was written', () => {
-    fc.assert(
+  test('reads every message as it was written', async () => {
+    await fc.assert(
       fc.property(anyDescribed, ({ codec, value }) => {
         const bytes = encode(codec, value);
         expect(decode(codec, bytes)).toEqual(value);
@@ -98,8 +98,8 @@ describe('a table of fields', () => {
     );
   });
 
-  test('refuses a message that is cut short, wherever it is cut, and one with bytes left over', () => {
-    fc.assert(
+  test('refuses a message that is cut short, wherever it is cut, and one with bytes left over', async () => {
+    await fc.assert(
       fc.property(anyDescribed, ({ codec, value }) => {
         const bytes = encode(codec, value);
         for (let length = 0; length < bytes.length; length++)
@@ -110,8 +110,8 @@ describe('a table of fields', () => {
     );
   });
 
-  test('takes changed bytes as another message of the same table, or refuses them', () => {
-    fc.assert(
+  test('takes changed bytes as another message of the same table, or refuses them', async () => {
+    await fc.assert(
       fc.property(anyDescribed, fc.nat(), fc.nat(255), ({ codec, value }, position, byte) => {
         const bytes = encode(codec, value);
         bytes[position % bytes.length] = byte;

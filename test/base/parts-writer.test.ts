@@ -3,9 +3,9 @@ import { expect, test } from 'vitest';
 import { ByteWriter } from '../../src/base/encoding/bytes.js';
 import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
 
-test('parts are together what one buffer would hold, and large runs of bytes are not copied', () => {
+test('parts are together what one buffer would hold, and large runs of bytes are not copied', async () => {
   const large = Buffer.alloc(100_000, 'large');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom('small', 'large', 'mark', 'back'), { maxLength: 12 }), (steps) => {
       const parts = new PartsWriter();
       const one = new ByteWriter();

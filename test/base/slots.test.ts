@@ -53,8 +53,8 @@ describe('slots', () => {
     expect(crc16(bytes('123456789'))).toBe(0x31c3);
   });
 
-  test('the checksum of a range is the checksum of its copy', () => {
-    fc.assert(
+  test('the checksum of a range is the checksum of its copy', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.nat(64), fc.nat(64), (data, first, second) => {
         const start = Math.min(first, second, data.length);
         const end = Math.min(Math.max(first, second), data.length);
@@ -67,10 +67,10 @@ describe('slots', () => {
     expect(computeSlot(bytes(key))).toBe(slot);
   });
 
-  test('keys with one hash tag share its slot, whatever stands around it', () => {
+  test('keys with one hash tag share its slot, whatever stands around it', async () => {
     const around = fc.string().map((text) => text.replaceAll('{', '').replaceAll('}', ''));
     const tag = around.filter((text) => text.length > 0);
-    fc.assert(
+    await fc.assert(
       fc.property(around, tag, around, (before, name, after) => {
         expect(computeSlot(bytes(`${before}{${name}}${after}`))).toBe(computeSlot(bytes(name)));
       }),
@@ -91,8 +91,8 @@ describe('hashes', () => {
 });
 
 describe('tokens', () => {
-  test("a token lies within the range of its key's slot", () => {
-    fc.assert(
+  test("a token lies within the range of its key's slot", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (key) => {
         const token = computeKeyHash(key);
         const slot = computeSlot(key);

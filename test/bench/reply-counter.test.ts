@@ -44,9 +44,9 @@ describe('reply counter', () => {
     expect(count([Buffer.from(text).subarray(0, -1)])).toEqual([]);
   });
 
-  test('a stream of replies is counted alike however it is cut', () => {
+  test('a stream of replies is counted alike however it is cut', async () => {
     const stream = fc.array(fc.constantFrom(...REPLIES), { maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(stream, fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }), (replies, sizes) => {
         const bytes = Buffer.from(replies.map(([text]) => text).join(''));
         const chunks: Buffer[] = [];

@@ -47,8 +47,8 @@ const encodeRequest = (words: readonly (string | Buffer)[]): Buffer =>
   encode(words.map((word) => Buffer.from(word as string)));
 
 describe('the reply reader', () => {
-  test('gives the same replies whole, byte by byte and cut anywhere', () => {
-    fc.assert(
+  test('gives the same replies whole, byte by byte and cut anywhere', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyReply, { maxLength: 5 }),
         fc.iterator(fc.integer({ min: 1, max: 9 }), { minLength: Infinity }),
@@ -75,9 +75,9 @@ describe('the reply reader', () => {
     for (let end = 0; end < bytes.length; end++) expect(read(bytes.subarray(0, end))).toEqual([]);
   });
 
-  test('refuses mutated bytes with PROTOCOL_ERROR and nothing else', () => {
+  test('refuses mutated bytes with PROTOCOL_ERROR and nothing else', async () => {
     const bytes = encode([Buffer.from('value'), 'OK', 42, [Buffer.from(''), null]]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, byte) => {
         const mutated = Buffer.from(bytes);
         mutated[at] = byte;

@@ -66,8 +66,8 @@ describe('write sessions', () => {
     expect(sent(stuck)).toEqual(before);
   });
 
-  test('acknowledgedBelow is the lowest pending sequence number, and stays within the window', () => {
-    fc.assert(
+  test('acknowledgedBelow is the lowest pending sequence number, and stays within the window', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 9 }), { maxLength: 3000 }), (script) => {
         const sessions = new WriteSessions();
         const open: { readonly stamp: WriteRequestId; readonly sent: Sent }[] = [];

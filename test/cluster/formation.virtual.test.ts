@@ -20,10 +20,10 @@ function mapOf(
 }
 
 describe('the first map', () => {
-  test('is the same in whatever order the nodes were heard', () => {
+  test('is the same in whatever order the nodes were heard', async () => {
     const ids = ['n1', 'n2', 'n3', 'n4'];
     const expected = encodeMap(mapOf(ids));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.shuffledSubarray(ids, { minLength: 4 }), (order) => {
         expect(encodeMap(mapOf(order)).equals(expected)).toBe(true);
       }),
@@ -94,8 +94,8 @@ describe('the first map', () => {
 });
 
 describe('the map codec', () => {
-  test('round-trips a map', () => {
-    fc.assert(
+  test('round-trips a map', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.array(fc.nat(16383)), (count, moved) => {
         const map = mapOf(Array.from({ length: count }, (_, position) => `n${position + 1}`));
         const slotOwners = Uint16Array.from(map.slotOwners);

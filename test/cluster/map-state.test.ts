@@ -144,7 +144,7 @@ describe('the map as group 0 changes it', () => {
     expect(apply(state, { change: 'create-bucket', bucket: bucketNamed('a') }, 'first')).toEqual(first);
   });
 
-  test('applies further changes identically after it is encoded and restored', () => {
+  test('applies further changes identically after it is encoded and restored', async () => {
     const anyChange: fc.Arbitrary<MapChange> = fc.oneof(
       fc.record({
         change: fc.constant('create-bucket' as const),
@@ -158,7 +158,7 @@ describe('the map as group 0 changes it', () => {
       fc.record({ change: fc.constant('drop-bucket' as const), name: fc.constantFrom('a', 'b', 'default') }),
     );
     const anyRequest = fc.tuple(fc.nat(15), anyChange);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyRequest), fc.array(anyRequest), (before, after) => {
         const state = freshState();
         for (const [id, change] of before) apply(state, change, `r${id}`);

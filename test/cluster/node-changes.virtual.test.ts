@@ -252,7 +252,7 @@ describe('a node that is configured otherwise', () => {
   });
 });
 
-test('after any joins and removals, ordinals are unique, groups have members in the map, and the map round-trips', () => {
+test('after any joins and removals, ordinals are unique, groups have members in the map, and the map round-trips', async () => {
   const steps = fc.array(
     fc.record({
       kind: fc.constantFrom('add', 'remove', 'settle', 'configure'),
@@ -269,7 +269,7 @@ test('after any joins and removals, ordinals are unique, groups have members in 
     }),
     { maxLength: 25 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 5 }), steps, (first, wanted) => {
       const cluster = new Cluster(first);
       for (const { kind, node, settings } of wanted) {

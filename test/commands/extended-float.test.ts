@@ -42,8 +42,8 @@ describe('an extended float', () => {
     expect(add(left, right)).toBe(sum);
   });
 
-  test('adds integers of up to 63 bits exactly', () => {
-    fc.assert(
+  test('adds integers of up to 63 bits exactly', async () => {
+    await fc.assert(
       fc.property(fc.bigInt(-(2n ** 62n), 2n ** 62n), fc.bigInt(-(2n ** 62n), 2n ** 62n), (left, right) => {
         expect(add(left.toString(), right.toString())).toBe((left + right).toString());
       }),
@@ -51,8 +51,8 @@ describe('an extended float', () => {
     );
   });
 
-  test('reads back what it prints', () => {
-    fc.assert(
+  test('reads back what it prints', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: -1e9, max: 1e9 }),
         fc.integer({ min: 0, max: 999_999_999 }),

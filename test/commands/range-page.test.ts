@@ -10,8 +10,8 @@ const ENTRIES = fc.uniqueArray(
   { maxLength: 60, selector: ({ key }) => key.toString('hex') },
 );
 
-test('a page keeps the first entries of those that come in any order', () => {
-  fc.assert(
+test('a page keeps the first entries of those that come in any order', async () => {
+  await fc.assert(
     fc.property(
       ENTRIES,
       fc.boolean(),

@@ -39,8 +39,8 @@ const { reply: anyReply } = fc.letrec<{ reply: Reply; leaf: Reply }>((tie) => ({
 }));
 
 describe('the reply codec', () => {
-  test('round-trips every kind of reply', () => {
-    fc.assert(
+  test('round-trips every kind of reply', async () => {
+    await fc.assert(
       fc.property(anyReply, (reply) => {
         expect(decodeReply(encodeReply(reply))).toEqual(reply);
       }),
@@ -48,7 +48,7 @@ describe('the reply codec', () => {
     );
   });
 
-  test('round-trips a reply in parts, and encodes a repeated long string once', () => {
+  test('round-trips a reply in parts, and encodes a repeated long string once', async () => {
     const long = [1, 2, 3].map((fill) => Buffer.alloc(LONG_STRING_BYTES + fill, fill));
     const member = fc.oneof(
       anyReply,
@@ -56,7 +56,7 @@ describe('the reply codec', () => {
       // A different string at the same memory address.
       fc.nat(2).map((at) => long[at]!.subarray(0, LONG_STRING_BYTES)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(member, { maxLength: 12 }), fc.boolean(), (reply, mayRepeat) => {
         const parts = encodeInParts(new ByteWriter(16), reply, Number.MAX_SAFE_INTEGER, mayRepeat)!;
         expect(decodeReply(Buffer.concat(parts))).toEqual(reply);
@@ -80,8 +80,8 @@ describe('the reply codec', () => {
     expect(decodeReply(encodeReply(NULL_ARRAY))).toBe(NULL_ARRAY);
   });
 
-  test('refuses every cut of every reply', () => {
-    fc.assert(
+  test('refuses every cut of every reply', async () => {
+    await fc.assert(
       fc.property(anyReply, (reply) => {
         const bytes = encodeReply(reply);
         for (let length = 0; length < bytes.length; length++)
@@ -91,8 +91,8 @@ describe('the reply codec', () => {
     );
   });
 
-  test('answers mutated bytes with another reply or a decode error, never anything else', () => {
-    fc.assert(
+  test('answers mutated bytes with another reply or a decode error, never anything else', async () => {
+    await fc.assert(
       fc.property(anyReply, fc.nat(), fc.integer({ min: 0, max: 255 }), (reply, position, value) => {
         const bytes = encodeReply(reply);
         bytes[position % bytes.length] = value;

@@ -358,8 +358,8 @@ describe('a configuration error', () => {
     expect(issue('security: { tls: { crt: a } }')).toContain('unknown key; did you mean cert?');
   });
 
-  test('is always a QuoinError, for any input', () => {
-    fc.assert(
+  test('is always a QuoinError, for any input', async () => {
+    await fc.assert(
       fc.property(fc.string({ maxLength: 80 }), fc.string({ maxLength: 30 }), (text, assignment) => {
         try {
           parseConfiguration(text, 'f', assignment === '' ? [] : [assignment]);
@@ -448,8 +448,8 @@ describe('units', () => {
     expect(parseSizeBytes('1constructor')).toBeUndefined();
   });
 
-  test('are written so that they read back equal', () => {
-    fc.assert(
+  test('are written so that they read back equal', async () => {
+    await fc.assert(
       fc.property(fc.nat(1e12), (value) => {
         expect(parseDurationMs(formatDuration(value))).toBe(value);
         expect(parseSizeBytes(formatSize(value))).toBe(value);

@@ -20,8 +20,8 @@ const anyBytes = fc.oneof(
   fc.string({ unit: 'binary', maxLength: 30 }).map((text) => new TextEncoder().encode(text)),
 );
 
-test('bytes come back from JSON, hexadecimal digits, paths and text', () => {
-  fc.assert(
+test('bytes come back from JSON, hexadecimal digits, paths and text', async () => {
+  await fc.assert(
     fc.property(anyBytes, (bytes) => {
       const json = toJsonBytes(bytes);
       expect([...jsonToBytes(json)]).toEqual([...bytes]);

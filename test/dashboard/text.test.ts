@@ -8,8 +8,8 @@ import { foldKeys } from '../../src/dashboard/key-folders.js';
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
-test('JSON is indented as JSON.stringify does it', () => {
-  fc.assert(
+test('JSON is indented as JSON.stringify does it', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.jsonValue({ maxDepth: 4 })), (value) => {
       expect(formatJson(JSON.stringify(value))).toBe(JSON.stringify(value, undefined, 2));
       expect(compactJson(JSON.stringify(value, undefined, 2))).toBe(JSON.stringify(value));

@@ -82,8 +82,8 @@ const answered = fc.letrec<{ value: CallResult }>((tie) => ({
 })).value;
 
 describe('packets of calls', () => {
-  test('round-trip unchanged', () => {
-    fc.assert(
+  test('round-trip unchanged', async () => {
+    await fc.assert(
       fc.property(fc.array(call, { maxLength: 8 }), (calls) => {
         expect(legibleCalls(callsOf(packetOf(calls)))).toEqual(legibleCalls(calls));
       }),
@@ -118,8 +118,8 @@ describe('packets of calls', () => {
 });
 
 describe('packets of responses', () => {
-  test('round-trip unchanged', () => {
-    fc.assert(
+  test('round-trip unchanged', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(), answered), { maxLength: 8 }), (values) => {
         const writer = new ResponseWriter();
         for (const [id, value] of values) writer.value(id, value);
@@ -177,8 +177,8 @@ describe('a corrupt packet', () => {
     expect(callsOf({ frame, attachments })).toHaveLength(2);
   });
 
-  test('throws nothing but DecodeError after any byte is changed', () => {
-    fc.assert(
+  test('throws nothing but DecodeError after any byte is changed', async () => {
+    await fc.assert(
       fc.property(fc.array(call, { minLength: 1, maxLength: 3 }), fc.nat(), fc.nat(255), (some, at, byte) => {
         const packet = packetOf(some);
         packet.frame[at % packet.frame.length] = byte;

@@ -82,8 +82,8 @@ const steps = fc.oneof(
 );
 
 describe('the order of use', () => {
-  test('is that of a plain list, whatever happens to the records', () => {
-    fc.assert(
+  test('is that of a plain list, whatever happens to the records', async () => {
+    await fc.assert(
       fc.property(fc.array(steps, { maxLength: 150 }), fc.nat({ max: 20 }), (history, trackedFrom) => {
         const engine = new MemoryEngine();
         const model = new Model();

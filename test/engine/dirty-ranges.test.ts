@@ -11,8 +11,8 @@ const tokens = fc.oneof(
 );
 
 describe('dirty ranges', () => {
-  test('the parts hold every marked token, in order, without overlap, and hardly anything else', () => {
-    fc.assert(
+  test('the parts hold every marked token, in order, without overlap, and hardly anything else', async () => {
+    await fc.assert(
       fc.property(fc.array(tokens, { maxLength: 60 }), (marked) => {
         const dirty = new DirtyRanges(0);
         for (const token of marked) dirty.mark(token);

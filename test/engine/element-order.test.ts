@@ -74,10 +74,10 @@ test('a batch writes far fewer pages than keys, also when few pages are cached',
   expect(writes.mock.calls.length).toBeLessThan(500);
 });
 
-test('the keys of a batch are sorted by their bytes, also if some repeat or begin with others', () => {
+test('the keys of a batch are sorted by their bytes, also if some repeat or begin with others', async () => {
   const key = fc.array(fc.constantFrom('\x00', 'a', '\xff', 'long'.repeat(100)), { maxLength: 5 });
   const batch = new KeyBatch();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(key, { maxLength: 300, size: 'max' }), (keys) => {
       const texts = keys.map((parts) => parts.join(''));
       batch.clear();

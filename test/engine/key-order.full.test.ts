@@ -242,7 +242,7 @@ test('a page of keys is stored as docs/internals/formats/store.md says', () => {
   expect(loaded.children).toEqual([0, 1, 2, 3]);
 });
 
-test('a page that is changed in place has the bytes of one that is written in order', () => {
+test('a page that is changed in place has the bytes of one that is written in order', async () => {
   const write = (keys: readonly Buffer[]): KeyTreePage => {
     const page = new KeyTreePage(1);
     for (const key of keys) page.add(key, key.length);
@@ -253,7 +253,7 @@ test('a page that is changed in place has the bytes of one that is written in or
     maxLength: 20,
     selector: (key) => key.toString('latin1'),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(uniqueKeys, fc.nat(), fc.nat(), (keys, one, other) => {
       const page = write(keys);
       page.remove(page.find(keys[0]!), keys[0]!);

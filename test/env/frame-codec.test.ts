@@ -16,8 +16,8 @@ describe('The frame codec', () => {
     expect(message.subarray(3).toString('hex')).toBe('0a026162');
   });
 
-  it('reads back every payload, as a view', () => {
-    fc.assert(
+  it('reads back every payload, as a view', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40000 }), (bytes) => {
         const message = encodeFrame(bytes, 0);
         const payload = decodeFrame(message);
@@ -42,8 +42,8 @@ describe('The frame codec', () => {
       expect(() => decodeFrame(message.subarray(0, length))).toThrow(DecodeError);
   });
 
-  it('answers any bytes with a payload or a DecodeError', () => {
-    fc.assert(
+  it('answers any bytes with a payload or a DecodeError', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         try {
           decodeFrame(Buffer.from(bytes));

@@ -161,10 +161,10 @@ describe('The reader of a gRPC stream', () => {
     dataOf([Buffer.from('last')]),
   ]);
 
-  it('reads the same messages however the bytes are split', () => {
+  it('reads the same messages however the bytes are split', async () => {
     const whole = read([bytes]);
     expect(whole.filter((line) => line.startsWith('message'))).toHaveLength(4);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 }), (sizes) => {
         const chunks: Buffer[] = [];
         for (let at = 0, i = 0; at < bytes.length; i++) {
@@ -177,8 +177,8 @@ describe('The reader of a gRPC stream', () => {
     );
   });
 
-  it('throws only DecodeError on corrupted bytes', () => {
-    fc.assert(
+  it('throws only DecodeError on corrupted bytes', async () => {
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, value) => {
         const changed = Buffer.from(bytes);
         changed[at] = value;

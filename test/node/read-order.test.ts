@@ -40,9 +40,9 @@ function createClient() {
   return { order, sent, replies, read, endIteration };
 }
 
-test('reads of a key never go back, in whatever order they run, fail, arrive and change their log', () => {
+test('reads of a key never go back, in whatever order they run, fail, arrive and change their log', async () => {
   const pipelines = fc.array(fc.array(fc.constantFrom('a', 'b', 'c'), { maxLength: 2 }), { minLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       pipelines,
       fc.iterator(fc.noBias(fc.nat(9999)), { minLength: Infinity }),

@@ -73,8 +73,8 @@ const HEADER: FrameHeader = {
 };
 
 describe('the frame codec', () => {
-  test('round-trips every header and message, in order', () => {
-    fc.assert(
+  test('round-trips every header and message, in order', async () => {
+    await fc.assert(
       fc.property(anyFrame, (frame) => {
         expect(decode(encode(frame))).toEqual(frame);
       }),
@@ -82,8 +82,8 @@ describe('the frame codec', () => {
     );
   });
 
-  test('refuses a frame cut anywhere but between two messages', () => {
-    fc.assert(
+  test('refuses a frame cut anywhere but between two messages', async () => {
+    await fc.assert(
       fc.property(anyFrame, (frame) => {
         const whole = encode(frame);
         const ends = new Set<number>();
@@ -98,8 +98,8 @@ describe('the frame codec', () => {
     );
   });
 
-  test('reads mutated bytes as some frame or refuses them with a DecodeError', () => {
-    fc.assert(
+  test('reads mutated bytes as some frame or refuses them with a DecodeError', async () => {
+    await fc.assert(
       fc.property(anyFrame, fc.nat(), fc.integer({ min: 1, max: 255 }), (frame, at, mask) => {
         const bytes = encode(frame);
         bytes[at % bytes.length]! ^= mask;
@@ -113,8 +113,8 @@ describe('the frame codec', () => {
     );
   });
 
-  test('decodes random bytes to a frame, or throws only DecodeError', () => {
-    fc.assert(
+  test('decodes random bytes to a frame, or throws only DecodeError', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         try {
           decode(Buffer.concat([Buffer.from([1]), Buffer.from(noise)]));

@@ -237,7 +237,7 @@ describe('an outbox', () => {
     expect(outbox.messagesDropped).toBe(1);
   });
 
-  test('delivers each lane whole and in order, whatever the sizes and however slow the link', () => {
+  test('delivers each lane whole and in order, whatever the sizes and however slow the link', async () => {
     const anyMessage = fc.record({
       group: fc.nat(2),
       kind: fc.constantFrom(MESSAGE.raft, MESSAGE.heartbeat),
@@ -246,7 +246,7 @@ describe('an outbox', () => {
       room: fc.integer({ min: 1, max: 4 }),
     });
     onTestFinished(changeLimits({ maxFrameBytes: 64 }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyMessage, { maxLength: 40 }), (messages) => {
         const { outbox, link } = connected();
         link.room = 2;
@@ -289,9 +289,9 @@ describe('the reassembly of chunks', () => {
     }
   });
 
-  test('never makes a message of chunks that came in another order, or twice', () => {
+  test('never makes a message of chunks that came in another order, or twice', async () => {
     const frames = chunksOf(['a', 'b']);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat(frames.length - 1), { maxLength: 20 }), (order) => {
         for (const { body } of receive(order.map((position) => frames[position]!)))
           expect([

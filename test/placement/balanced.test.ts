@@ -33,8 +33,8 @@ describe('groups of a first map', () => {
 });
 
 describe('slots of a first map', () => {
-  test('are one run for each group, in order', () => {
-    fc.assert(
+  test('are one run for each group, in order', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 12 }), (count) => {
         const placed = balanced(nodesOf(count), 3);
         expect(ownedRanges(placed.slotOwners).map(({ group }) => group)).toEqual(
@@ -45,8 +45,8 @@ describe('slots of a first map', () => {
     );
   });
 
-  test('differ by no more than one slot from the share that the weight asks for', () => {
-    fc.assert(
+  test('differ by no more than one slot from the share that the weight asks for', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.float({ min: 0.25, max: 8, noNaN: true }), { minLength: 1, maxLength: 10 }),
         (weights) => {
@@ -83,8 +83,8 @@ function fewestMoves(before: Placed, nodes: readonly PlacedNode[]): number {
 }
 
 describe('when nodes come and go', () => {
-  test('slots for each unit of weight differ by at most 1 %, or each node is within one slot of its share', () => {
-    fc.assert(
+  test('slots for each unit of weight differ by at most 1 %, or each node is within one slot of its share', async () => {
+    await fc.assert(
       fc.property(anyHistory(WEIGHTS), (history) => {
         for (const [time, placed] of follow(balanced, history).entries()) {
           const nodes = new Map(history[time]!.map((node) => [node.id, node]));
@@ -103,8 +103,8 @@ describe('when nodes come and go', () => {
     );
   });
 
-  test('nothing moves when nothing has changed, whatever the weights', () => {
-    fc.assert(
+  test('nothing moves when nothing has changed, whatever the weights', async () => {
+    await fc.assert(
       fc.property(anyHistory(WEIGHTS), ([nodes]) => {
         const first = balanced(nodes!, 3);
         expect(movedSlots(first, balanced(nodes!, 3, first))).toEqual([]);
@@ -113,9 +113,9 @@ describe('when nodes come and go', () => {
     );
   });
 
-  test('no plan moves fewer slots, whatever the placement was before', () => {
+  test('no plan moves fewer slots, whatever the placement was before', async () => {
     const anyBefore = fc.constantFrom(balanced, ring, modulo);
-    fc.assert(
+    await fc.assert(
       fc.property(anyBefore, anyHistory(), (first, [start, ...rest]) => {
         let previous = first(start!, 3);
         for (const nodes of rest) {
@@ -128,8 +128,8 @@ describe('when nodes come and go', () => {
     );
   });
 
-  test('no node both gives slots and takes some', () => {
-    fc.assert(
+  test('no node both gives slots and takes some', async () => {
+    await fc.assert(
       fc.property(anyHistory(WEIGHTS), (history) => {
         const all = follow(balanced, history);
         for (const [time, placed] of all.slice(1).entries()) {
@@ -174,8 +174,8 @@ describe('when nodes come and go', () => {
     ]);
   });
 
-  test('every node is in as many groups as the others, or one more', () => {
-    fc.assert(
+  test('every node is in as many groups as the others, or one more', async () => {
+    await fc.assert(
       fc.property(anyHistory(), (history) => {
         for (const { groups } of follow(balanced, history)) {
           const loads = new Map<string, number>();

@@ -116,8 +116,8 @@ function drawn({ seed, skew, used }: { seed: number; skew: number; used: number 
 const PARAMETERS = { seed: 7, numRuns: 20 };
 
 describe('whatever the load', () => {
-  test('the busiest group ends within the tolerance, except for indivisible slots', () => {
-    fc.assert(
+  test('the busiest group ends within the tolerance, except for indivisible slots', async () => {
+    await fc.assert(
       fc.property(anyLoad, (load) => {
         const amounts = drawn(load);
         const owners = equalRuns(load.count);
@@ -132,8 +132,8 @@ describe('whatever the load', () => {
     );
   });
 
-  test('the same measurements give the same plan, and after it nothing more moves', () => {
-    fc.assert(
+  test('the same measurements give the same plan, and after it nothing more moves', async () => {
+    await fc.assert(
       fc.property(anyLoad, (load) => {
         const amounts = drawn(load);
         const first = plan(equalRuns(load.count), amounts, load.count);
@@ -146,8 +146,8 @@ describe('whatever the load', () => {
     );
   });
 
-  test('a plan moves at most the excess load and one more slot', () => {
-    fc.assert(
+  test('a plan moves at most the excess load and one more slot', async () => {
+    await fc.assert(
       fc.property(anyLoad, (load) => {
         const amounts = drawn(load);
         const owners = equalRuns(load.count);
@@ -164,8 +164,8 @@ describe('whatever the load', () => {
     );
   });
 
-  test('measurements that vary by a tenth move nothing after a plan', () => {
-    fc.assert(
+  test('measurements that vary by a tenth move nothing after a plan', async () => {
+    await fc.assert(
       fc.property(anyLoad, (load) => {
         const amounts = drawn(load);
         const { owners, hotSlots } = plan(equalRuns(load.count), amounts, load.count);

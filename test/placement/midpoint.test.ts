@@ -57,8 +57,8 @@ describe('midpoint placement', () => {
     expect([...slotCounts(grown).values()]).toEqual([SLOT_COUNT / 4, (SLOT_COUNT * 3) / 4]);
   });
 
-  test('has one range for each node at all times', () => {
-    fc.assert(
+  test('has one range for each node at all times', async () => {
+    await fc.assert(
       fc.property(anyHistory([1, 2, 10]), (history) => {
         for (const placed of follow(midpoint, history)) {
           // One of them may go on from the last slot to the first.

@@ -5,8 +5,8 @@ import { computeShard, listShardMoves, modulo } from '../../src/placement/modulo
 import { describeMoves } from '../../src/placement/moves.js';
 import { nodesOf, runCount, slotCounts } from './support.js';
 
-test('each group owns one range, all of the same length', () => {
-  fc.assert(
+test('each group owns one range, all of the same length', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 100 }), (count) => {
       const placed = modulo(nodesOf(count), 3);
       const counts = [...slotCounts(placed).values()];
@@ -32,8 +32,8 @@ test('among a power of two groups it is the remainder of the slot with its bits 
       expect(computeShard(slot, count)).toBe(reversed(slot) % count);
 });
 
-test('twice as many groups: a slot stays, or goes to the group whose number is higher by the old count', () => {
-  fc.assert(
+test('twice as many groups: a slot stays, or goes to the group whose number is higher by the old count', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 0, max: SLOT_COUNT - 1 }),
       fc.integer({ min: 1, max: 512 }),

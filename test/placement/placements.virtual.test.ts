@@ -14,8 +14,8 @@ function refused(message: string): unknown {
 }
 
 describe.each(Object.entries(PLACEMENTS))('%s placement', (_name, place) => {
-  test('gives every slot to one group, and each node a group that prefers it', () => {
-    fc.assert(
+  test('gives every slot to one group, and each node a group that prefers it', async () => {
+    await fc.assert(
       fc.property(anyHistory(), fc.integer({ min: 1, max: 5 }), (history, replicas) => {
         for (const [time, { groups, slotOwners }] of follow(place, history, replicas).entries()) {
           const ids = groups.map(({ id }) => id);
@@ -35,8 +35,8 @@ describe.each(Object.entries(PLACEMENTS))('%s placement', (_name, place) => {
     );
   });
 
-  test('keeps the group of a node that stays, and never gives its id to another', () => {
-    fc.assert(
+  test('keeps the group of a node that stays, and never gives its id to another', async () => {
+    await fc.assert(
       fc.property(anyHistory(), (history) => {
         const owners = new Map<number, string>();
         let previous: Placed | undefined;
@@ -55,14 +55,14 @@ describe.each(Object.entries(PLACEMENTS))('%s placement', (_name, place) => {
     );
   });
 
-  test('does not depend on the order in which nodes and groups are listed', () => {
+  test('does not depend on the order in which nodes and groups are listed', async () => {
     const anyOrder = fc.iterator(fc.nat(), { minLength: Infinity });
     const shuffled = <Item>(items: readonly Item[], order: Iterator<number>): Item[] =>
       items
         .map((item) => ({ item, at: order.next().value as number }))
         .sort((left, right) => left.at - right.at)
         .map(({ item }) => item);
-    fc.assert(
+    await fc.assert(
       fc.property(anyHistory(), anyOrder, (history, order) => {
         let previous: Placed | undefined;
         for (const nodes of history) {
@@ -76,8 +76,8 @@ describe.each(Object.entries(PLACEMENTS))('%s placement', (_name, place) => {
     );
   });
 
-  test('changes nothing when nothing has changed', () => {
-    fc.assert(
+  test('changes nothing when nothing has changed', async () => {
+    await fc.assert(
       fc.property(anyZones, fc.integer({ min: 1, max: 4 }), (zones, replicas) => {
         const nodes = nodesOf(zones);
         const placed = place(nodes, replicas);
@@ -87,8 +87,8 @@ describe.each(Object.entries(PLACEMENTS))('%s placement', (_name, place) => {
     );
   });
 
-  test('spreads groups over as many zones as there are and members to fill them, also when nodes come and go', () => {
-    fc.assert(
+  test('spreads groups over as many zones as there are and members to fill them, also when nodes come and go', async () => {
+    await fc.assert(
       fc.property(anyZones, anyZones, fc.integer({ min: 1, max: 5 }), (before, after, replicas) => {
         const nodes = nodesOf(after).map((node) => ({ ...node, id: `${node.id}${node.zone}` }));
         const earlier = nodesOf(before).map((node) => ({ ...node, id: `${node.id}${node.zone}` }));

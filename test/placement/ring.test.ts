@@ -17,8 +17,8 @@ function refused(message: string): unknown {
 }
 
 describe('ring placement', () => {
-  test('moves slots to nodes that come and from nodes that go, and none between the others', () => {
-    fc.assert(
+  test('moves slots to nodes that come and from nodes that go, and none between the others', async () => {
+    await fc.assert(
       fc.property(anyHistory([1, 2]), (history) => {
         const steady = history.map((nodes) => nodes.map((node) => ({ ...node, weight: 1 })));
         const all = follow(ring, steady);

@@ -101,10 +101,10 @@ describe('the rotation', () => {
     expect(rotation.recordHeartbeat('c', 1, 'ready', 10)).toBe(false);
   });
 
-  test('hands out exactly the coordinators in the best usable state, after any heartbeats', () => {
+  test('hands out exactly the coordinators in the best usable state, after any heartbeats', async () => {
     const anyOutcome = fc.constantFrom<HeartbeatOutcome>('ready', 'waiting', 'unfit', 'refused', 'silent');
     const anyBeat = fc.tuple(fc.constantFrom('a', 'b', 'c'), anyOutcome);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyBeat, { maxLength: 40 }), (beats) => {
         const rotation = rotationOf('a', 'b', 'c');
         const model = new Map<string, { state: string; silences: number }>();

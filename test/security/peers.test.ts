@@ -140,7 +140,9 @@ test('gRPC clients need no certificate unless the node asks for one', async () =
       files && readFileSync(files.cert),
     );
   const ask = async (to: Machine, channel: ChannelCredentials): Promise<unknown> => {
-    const client = clientOf('grpc.health.v1.Health', to.address, undefined, {}, channel);
+    // The library would send the address as the server's name, which Node.js refuses.
+    const options = { 'grpc.ssl_target_name_override': 'localhost' };
+    const client = clientOf('grpc.health.v1.Health', to.address, undefined, options, channel);
     onTestFinished(() => client.close());
     return await call(client, 'Check', { service: '' }, { deadline: Date.now() + 20_000 });
   };

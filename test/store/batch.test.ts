@@ -62,8 +62,8 @@ function withoutAcknowledgement({ session, sequence, bucketId, commandId, args }
 }
 
 describe('the batch codec', () => {
-  test('returns what was added, in order', () => {
-    fc.assert(
+  test('returns what was added, in order', async () => {
+    await fc.assert(
       fc.property(fc.array(anyItem, { maxLength: 30 }), fc.maxSafeNat(), (items, nowMs) => {
         expect(read(build(items, nowMs))).toEqual({
           timeMs: nowMs,
@@ -161,8 +161,8 @@ describe('the batch codec', () => {
     }
   });
 
-  test('answers mutated bytes with other commands or a decode error, never anything else', () => {
-    fc.assert(
+  test('answers mutated bytes with other commands or a decode error, never anything else', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyItem, { minLength: 1, maxLength: 5 }),
         fc.nat(),

@@ -56,8 +56,8 @@ const FULL: BucketDescription = {
 };
 
 describe('the bytes of a bucket', () => {
-  test('bring back what was written', () => {
-    fc.assert(
+  test('bring back what was written', async () => {
+    await fc.assert(
       fc.property(buckets, (bucket) => {
         expect(tryDecodeBucket(encodeBucket(bucket))).toEqual(bucket);
       }),
@@ -92,9 +92,9 @@ describe('the bytes of a bucket', () => {
     expect(tryDecodeBucket(Buffer.concat([bytes, Buffer.alloc(1)]))).toBeInstanceOf(ErrorReply);
   });
 
-  test('that are changed give another bucket or a decoding error, nothing else', () => {
+  test('that are changed give another bucket or a decoding error, nothing else', async () => {
     const bytes = encodeBucket(FULL);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: bytes.length - 1 }), fc.integer({ min: 1, max: 255 }), (at, change) => {
         const changed = Buffer.from(bytes);
         changed[at]! ^= change;

@@ -42,9 +42,9 @@ const written = fc.record({
 });
 
 describe('the keys of an entry, read ahead', () => {
-  test('yield the key hash of each command in order', () => {
+  test('yield the key hash of each command in order', async () => {
     const engine = new MemoryEngine();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(written, { maxLength: 300, size: 'max' }), (commands) => {
         const ahead = new KeyPrefetcher(() => ({ engine, keyMapping: SPREAD }));
         ahead.begin(payloadOf(commands));

@@ -127,8 +127,8 @@ function valuesIn(blocks: readonly Buffer[]): Map<string, string> {
   return values;
 }
 
-test('a large slot is copied in parts as of one moment, while it is written to', () => {
-  fc.assert(
+test('a large slot is copied in parts as of one moment, while it is written to', async () => {
+  await fc.assert(
     fc.property(fc.string({ minLength: 4 }), (seed) => {
       const machine = machineOf();
       const random = new SeededRandom(seed);

@@ -91,8 +91,8 @@ describe('the keys of an eventual bucket on one replica', () => {
     expect(() => keyspace.clear()).toThrow(/tries to write/);
   });
 
-  test('every slot counts what a walk of it finds', () => {
-    fc.assert(
+  test('every slot counts what a walk of it finds', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(30), fc.constantFrom(0, 1, NOW_MS - 1, NOW_MS + 1))), (writes) => {
         const machine = new StoreMachine();
         machine.store.openBucket(quorumBucket(1));

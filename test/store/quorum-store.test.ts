@@ -363,7 +363,7 @@ describe('a purge of dead records', () => {
 describe('live keys of a slot', () => {
   const slot = computeSlot(bytes('{s}'));
 
-  test('are counted exactly, whatever is written, deleted, expires, is evicted or purged', () => {
+  test('are counted exactly, whatever is written, deleted, expires, is evicted or purged', async () => {
     type Step =
       | { readonly kind: 'put'; readonly key: string; readonly lifeMs: number }
       | { readonly kind: 'delete'; readonly key: string }
@@ -386,7 +386,7 @@ describe('live keys of a slot', () => {
       { weight: 2, arbitrary: fc.record({ kind: fc.constant('wait' as const), ms }) },
       { weight: 1, arbitrary: fc.record({ kind: fc.constant('purge' as const), ms }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(step, { maxLength: 40 }),
         fc.constantFrom('memory' as const, 'lmdb' as const),
@@ -461,7 +461,7 @@ describe('a bucket without eviction that is full', () => {
 });
 
 describe('the state of eventual buckets in a checkpoint', () => {
-  test('round-trips unchanged', () => {
+  test('round-trips unchanged', async () => {
     const bySlot = fc
       .array(fc.tuple(fc.nat({ max: 16383 }), fc.integer({ min: 1, max: 2 ** 45 })))
       .map((list) => [...new Map(list)].sort((left, right) => left[0] - right[0]));
@@ -483,7 +483,7 @@ describe('the state of eventual buckets in a checkpoint', () => {
         )
         .map((list) => new Map(list)),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(head, (given) => {
         expect(decodeStoreMetadata(encodeStoreMetadata(given))).toEqual(given);
       }),

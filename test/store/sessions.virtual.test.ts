@@ -35,12 +35,12 @@ describe('a session', () => {
     expect(session.floor).toBe(7);
   });
 
-  test('behaves as a plain set of executed sequences would, in any order', () => {
+  test('behaves as a plain set of executed sequences would, in any order', async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('execute' as const), offset: fc.nat(300) }),
       fc.record({ kind: fc.constant('acknowledge' as const), offset: fc.nat(60) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), fc.nat(2 ** 40), (steps, first) => {
         const table = new SessionTable();
         const session = table.use('aaaaaaaa', first, 0);

@@ -71,21 +71,24 @@ function copyDuring(
 }
 
 describe('a slot that is copied in parts while commands change it', () => {
-  test.each([0, 1, 5])('is in the end what it was at one moment, with %i known sections', (sections) => {
-    fc.assert(
-      fc.property(fc.array(anyStep, { minLength: 10, maxLength: 60 }), (steps) => {
-        const { copy, fixed } = copyDuring(steps, { sections });
-        expect(copy).toEqual(fixed);
-      }),
-      { seed: 3, numRuns: effort(60, 15) },
-    );
-  });
+  test.each([0, 1, 5])(
+    'is in the end what it was at one moment, with %i known sections',
+    async (sections) => {
+      await fc.assert(
+        fc.property(fc.array(anyStep, { minLength: 10, maxLength: 60 }), (steps) => {
+          const { copy, fixed } = copyDuring(steps, { sections });
+          expect(copy).toEqual(fixed);
+        }),
+        { seed: 3, numRuns: effort(60, 15) },
+      );
+    },
+  );
 
   test.each([500, 1e6])(
     'ends as a consistent copy when it is sent in sorted runs, with %i bytes for tracked keys',
-    (maxTrackedChangeBytes) => {
+    async (maxTrackedChangeBytes) => {
       onTestFinished(changeLimits({ maxUnsortedKeys: KEYS / 2, maxTrackedChangeBytes }));
-      fc.assert(
+      await fc.assert(
         fc.property(
           fc.array(anyStep, { minLength: 20, maxLength: 60 }),
           fc.constantFrom(1, 1e6),

@@ -102,8 +102,8 @@ function removedVersionsOf(machine: TestMachine, slots: readonly number[]): numb
 }
 
 describe('applying a log', () => {
-  test('gives equal replies, snapshot metadata and digests with equal engines', () => {
-    fc.assert(
+  test('gives equal replies, snapshot metadata and digests with equal engines', async () => {
+    await fc.assert(
       fc.property(anyLog, (log) => {
         const one = new TestMachine({ keys: 'spread' });
         const other = new TestMachine({ keys: 'spread' });
@@ -117,8 +117,8 @@ describe('applying a log', () => {
     );
   });
 
-  test('gives equal state whether replies are collected or not, and equal content in other engines', () => {
-    fc.assert(
+  test('gives equal state whether replies are collected or not, and equal content in other engines', async () => {
+    await fc.assert(
       fc.property(anyLog, (log) => {
         const leader = new TestMachine({ keys: 'spread', engine: () => new MemoryEngine() });
         const follower = new TestMachine({ keys: 'spread', engine: () => new MemoryEngine() });
@@ -136,8 +136,8 @@ describe('applying a log', () => {
     );
   });
 
-  test('executes each command of a session once, however often and in whatever order it comes', () => {
-    fc.assert(
+  test('executes each command of a session once, however often and in whatever order it comes', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(30), fc.nat(4)), { minLength: 1, maxLength: 120 }),
         fc.nat(30),
@@ -401,8 +401,8 @@ describe('a snapshot', () => {
     return { source, target };
   }
 
-  test('taken slot by slot while entries go on brings the follower to the same state', () => {
-    fc.assert(
+  test('taken slot by slot while entries go on brings the follower to the same state', async () => {
+    await fc.assert(
       fc.property(
         anyLog,
         fc.nat(),
@@ -429,8 +429,8 @@ describe('a snapshot', () => {
     );
   });
 
-  test('taken at one index restores metadata, keys and replies', () => {
-    fc.assert(
+  test('taken at one index restores metadata, keys and replies', async () => {
+    await fc.assert(
       fc.property(anyLog, (log) => {
         const at = log.length - 1;
         const { source, target } = copyWhileApplying(log, at, () => at);

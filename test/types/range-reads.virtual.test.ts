@@ -96,8 +96,8 @@ test('ZRANGE keeps the sign of a zero, and reports lost scores', () => {
   expect(store.run('zrange', 'k', 0, 5, 'WITHSCORES')).toMatchObject({ code: 'VALUE_DAMAGED' });
 });
 
-test('a score is read back from its sortable bytes', () => {
-  fc.assert(
+test('a score is read back from its sortable bytes', async () => {
+  await fc.assert(
     fc.property(fc.double({ noNaN: true }), (score) => {
       const bytes = Buffer.concat([Buffer.of(1), encodeSortableScore(score)]);
       return decodeSortableScore(new ByteSpan(bytes, 1)) === score;
@@ -105,9 +105,9 @@ test('a score is read back from its sortable bytes', () => {
   );
 });
 
-test('a stream id has the same text, whether it is decoded first or not', () => {
+test('a stream id has the same text, whether it is decoded first or not', async () => {
   const half = fc.oneof(...[4n, 41n, 48n, 49n, 64n].map((bits) => fc.bigInt(0n, 2n ** bits - 1n)));
-  fc.assert(
+  await fc.assert(
     fc.property(half, half, (ms, sequence) => {
       const id = streamId(ms, sequence);
       const bytes = Buffer.concat([Buffer.of(1), encodeStreamId(id)]);

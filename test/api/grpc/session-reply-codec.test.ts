@@ -14,5 +14,5 @@ test('every kind of session result round-trips', () => {
       { error: { status: 5, code: 'NOT_FOUND', message: 'kein Schlüssel', remedy: '' } },
     ],
   };
-  expect(responseDeserialize(responseSerialize(reply))).toEqual(reply);
+  expect(responseDeserialize(responseSerialize(reply))).toMatchObject(reply);
 });

@@ -66,8 +66,8 @@ function encode(requests: readonly (readonly Buffer[])[]): Buffer {
 }
 
 describe('request parser', () => {
-  it('reads the same requests however the bytes are cut', () => {
-    fc.assert(
+  it('reads the same requests however the bytes are cut', async () => {
+    await fc.assert(
       fc.property(pipeline, fc.array(fc.nat(), { maxLength: 20 }), (requests, places) => {
         const bytes = encode(requests);
         const whole = parse([bytes]);
@@ -79,8 +79,8 @@ describe('request parser', () => {
     );
   });
 
-  it('reads the same requests byte by byte', () => {
-    fc.assert(
+  it('reads the same requests byte by byte', async () => {
+    await fc.assert(
       fc.property(pipeline, (requests) => {
         const bytes = encode(requests);
         const single = Array.from(bytes, (byte) => Buffer.from([byte]));
@@ -90,8 +90,8 @@ describe('request parser', () => {
     );
   });
 
-  it('waits for more when the bytes end early, and gives only whole requests', () => {
-    fc.assert(
+  it('waits for more when the bytes end early, and gives only whole requests', async () => {
+    await fc.assert(
       fc.property(request, fc.nat(), (words, place) => {
         const bytes = encode([words]);
         const part = bytes.subarray(0, place % bytes.length);
@@ -104,9 +104,9 @@ describe('request parser', () => {
     );
   });
 
-  it('survives any change of the bytes: a request, an error or a wait, the same whole or byte by byte', () => {
+  it('survives any change of the bytes: a request, an error or a wait, the same whole or byte by byte', async () => {
     const change = fc.tuple(fc.nat(), fc.nat({ max: 255 }));
-    fc.assert(
+    await fc.assert(
       fc.property(pipeline, fc.array(change, { minLength: 1, maxLength: 5 }), (requests, changes) => {
         const bytes = encode(requests);
         for (const [place, byte] of changes) bytes[place % bytes.length] = byte;
@@ -120,8 +120,8 @@ describe('request parser', () => {
     );
   });
 
-  it('survives random bytes', () => {
-    fc.assert(
+  it('survives random bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 2000 }), (bytes) => {
         expect(() => parse([Buffer.from(bytes)])).not.toThrow();
       }),

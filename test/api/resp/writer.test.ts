@@ -61,10 +61,10 @@ describe('reply writer', () => {
     expect(bytesOf(reply, 3)).toBe(third);
   });
 
-  it('writes every safe integer as its decimal digits', () => {
+  it('writes every safe integer as its decimal digits', async () => {
     const boundary = fc.integer({ min: 0, max: 15 }).map((power) => 10 ** power);
     const near = fc.tuple(boundary, fc.integer({ min: -1, max: 1 })).map(([value, step]) => value + step);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.maxSafeInteger(), near), (value) => {
         expect(bytesOf(value, 2)).toBe(`:${value}\r\n`);
       }),
@@ -89,9 +89,9 @@ describe('reply writer', () => {
     expect(writer.pendingBytes).toBe(0);
   });
 
-  it('writes many replies one after the other, whatever their sizes', () => {
+  it('writes many replies one after the other, whatever their sizes', async () => {
     const value = fc.uint8Array({ maxLength: 40_000 }).map((bytes) => Buffer.from(bytes));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(value, { minLength: 1, maxLength: 12 }), (values) => {
         const writer = new ReplyWriter();
         for (let round = 0; round < 2; round++) {

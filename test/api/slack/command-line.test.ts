@@ -104,7 +104,7 @@ describe('a slash command', () => {
     expect(put('put k a & b &lt;').value).toBe('a & b &lt;');
   });
 
-  test('is parsed or rejected with WRONG_ARGUMENTS, for any input', () => {
+  test('is parsed or rejected with WRONG_ARGUMENTS, for any input', async () => {
     const chunk = fc.constantFrom(
       'put',
       'get',
@@ -120,7 +120,7 @@ describe('a slash command', () => {
       '&lt;',
       '\n',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.string(),
@@ -141,8 +141,8 @@ describe('a slash command', () => {
     );
   });
 
-  test('keeps any value that is written in quotes', () => {
-    fc.assert(
+  test('keeps any value that is written in quotes', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), (value) => {
         const quoted = `"${value.replace(/["\\]/g, '\\$&')}" <`;
         // The bare `<` shows that nothing was encoded. It is in the key, so that the value is unchanged.

@@ -30,11 +30,11 @@ const declare = (bucket: Bucket) =>
 const listIds = async (rows: AsyncIterable<RowEntry<{ id: number }>>) =>
   (await collect(rows)).map(({ value }) => value.id);
 
-test('tuples sort as their values do, and can be decoded', () => {
+test('tuples sort as their values do, and can be decoded', async () => {
   const text = fc.string({ unit: fc.constantFrom(...'\0 #$%&a2é\uffff😀'), maxLength: 2 });
   const tuple = fc.tuple(text, fc.double({ noNaN: true }));
   const compare = (one: string, other: string) => Buffer.from(one).compare(Buffer.from(other));
-  fc.assert(
+  await fc.assert(
     fc.property(tuple, tuple, (one, other) => {
       const byNumber = Number(one[1] > other[1]) - Number(one[1] < other[1]);
       expect(compare(encodeTuple([one[1]]), encodeTuple([other[1]]))).toBe(byNumber);

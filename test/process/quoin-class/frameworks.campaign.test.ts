@@ -3,7 +3,7 @@
  * `test/client/lazy` prove the promises of `Quoin` on which they rest.
  */
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { type RunningProcess, startProcess } from '../../../bench/support/processes.js';
 import { waitFor } from '../../../bench/support/wait.js';

@@ -146,8 +146,8 @@ function decodesOrRefuses(body: Buffer): void {
 }
 
 describe('the codec of anti-entropy', () => {
-  it('round-trips every message', () => {
-    fc.assert(
+  it('round-trips every message', async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         expect(decode(repairMessage, encode(repairMessage, message))).toEqual(message);
       }),
@@ -155,8 +155,8 @@ describe('the codec of anti-entropy', () => {
     );
   });
 
-  it('refuses every truncated message, byte by byte', () => {
-    fc.assert(
+  it('refuses every truncated message, byte by byte', async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         const body = encode(repairMessage, message);
         for (let length = 0; length < body.length; length++)
@@ -165,8 +165,8 @@ describe('the codec of anti-entropy', () => {
     );
   });
 
-  it('refuses bytes behind a message', () => {
-    fc.assert(
+  it('refuses bytes behind a message', async () => {
+    await fc.assert(
       fc.property(messages, fc.nat(255), (message, byte) => {
         const body = Buffer.concat([encode(repairMessage, message), Buffer.from([byte])]);
         expect(() => decode(repairMessage, body)).toThrow(DecodeError);
@@ -174,8 +174,8 @@ describe('the codec of anti-entropy', () => {
     );
   });
 
-  it('decodes or refuses whatever a message is changed into', () => {
-    fc.assert(
+  it('decodes or refuses whatever a message is changed into', async () => {
+    await fc.assert(
       fc.property(messages, fc.nat(), fc.nat(255), (message, where, byte) => {
         const body = encode(repairMessage, message);
         body[where % body.length] = byte;
@@ -185,8 +185,8 @@ describe('the codec of anti-entropy', () => {
     );
   });
 
-  it('decodes or refuses arbitrary bytes', () => {
-    fc.assert(
+  it('decodes or refuses arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => decodesOrRefuses(Buffer.from(noise))),
       { numRuns: 2000 },
     );

@@ -225,7 +225,7 @@ describe('replicas that have lost their disks together', () => {
 });
 
 describe('the rule', () => {
-  it('leaves no acknowledged write behind while fewer than w replicas are without their disks', () => {
+  it('leaves no acknowledged write behind while fewer than w replicas are without their disks', async () => {
     const cases = fc.integer({ min: 2, max: 5 }).chain((n) =>
       fc.record({
         n: fc.constant(n),
@@ -236,7 +236,7 @@ describe('the rule', () => {
         away: fc.subarray(MEMBERS.slice(1, n)),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(cases, ({ n, w, order, ackers, losses, away }) => {
         const bench = new Bench([bucket(n, w)]);
         for (const peer of away) bench.unreachable.add(peer);

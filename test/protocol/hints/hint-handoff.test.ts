@@ -285,14 +285,14 @@ describe('hinted handoff', () => {
     expect(changes.at(-1)).toEqual({ kind: 'drop', target: 'n2' });
   });
 
-  it('is recovered by carrying its journaled changes out again, from wherever a checkpoint begins', () => {
+  it('is recovered by carrying its journaled changes out again, from wherever a checkpoint begins', async () => {
     const action = fc.record({
       what: fc.constantFrom('add', 'add', 'add', 'run', 'drop'),
       key: fc.nat(6),
       ageMs: fc.nat(1000),
       target: fc.constantFrom('n2', 'n3'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 40 }), fc.nat(100), (actions, cut) => {
         store = newStore();
         changes = [];
@@ -342,16 +342,16 @@ describe('the codec of changes of hints', () => {
     fc.record({ kind: fc.constant('drop' as const), target: fc.string() }),
   );
 
-  it('round-trips every change', () => {
-    fc.assert(
+  it('round-trips every change', async () => {
+    await fc.assert(
       fc.property(changes, (change) => {
         expect(decode(hintChange, encode(hintChange, change))).toEqual(change);
       }),
     );
   });
 
-  it('refuses truncated changes and bytes behind them', () => {
-    fc.assert(
+  it('refuses truncated changes and bytes behind them', async () => {
+    await fc.assert(
       fc.property(changes, (change) => {
         const bytes = encode(hintChange, change);
         for (let length = 0; length < bytes.length; length++)
@@ -361,8 +361,8 @@ describe('the codec of changes of hints', () => {
     );
   });
 
-  it('decodes or refuses whatever a change is changed into', () => {
-    fc.assert(
+  it('decodes or refuses whatever a change is changed into', async () => {
+    await fc.assert(
       fc.property(changes, fc.nat(), fc.nat(255), (change, where, byte) => {
         const bytes = encode(hintChange, change);
         bytes[where % bytes.length] = byte;

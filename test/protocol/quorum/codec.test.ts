@@ -104,8 +104,8 @@ function encode(message: QuorumMessage): Buffer {
 }
 
 describe('batches of mutations', () => {
-  it('return what was added, in order', () => {
-    fc.assert(
+  it('return what was added, in order', async () => {
+    await fc.assert(
       fc.property(mutations, (list) => {
         const batch = batchOf(list);
         expect(batch.count).toBe(list.length);
@@ -114,8 +114,8 @@ describe('batches of mutations', () => {
     );
   });
 
-  it('put one after the other are a batch again', () => {
-    fc.assert(
+  it('put one after the other are a batch again', async () => {
+    await fc.assert(
       fc.property(mutations, mutations, (first, second) => {
         const joined = Buffer.concat([batchOf(first).bytes, batchOf(second).bytes]);
         expect(mutationsOf(joined)).toEqual([...first, ...second]);
@@ -164,8 +164,8 @@ describe('batches of mutations', () => {
 });
 
 describe('the codec of quorum messages', () => {
-  it('round-trips every message, and reads no trailing bytes', () => {
-    fc.assert(
+  it('round-trips every message, and reads no trailing bytes', async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         const reader = new ByteReader(Buffer.concat([encode(message), Buffer.from('rest')]));
         expect(decodeQuorumMessage(reader)).toEqual(message);
@@ -174,8 +174,8 @@ describe('the codec of quorum messages', () => {
     );
   });
 
-  it('refuses every message that is cut short', () => {
-    fc.assert(
+  it('refuses every message that is cut short', async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         const whole = encode(message);
         for (let size = 0; size < whole.length; size++)
@@ -184,8 +184,8 @@ describe('the codec of quorum messages', () => {
     );
   });
 
-  it('takes mutated bytes as another message that can be walked, or refuses them, and raises nothing else', () => {
-    fc.assert(
+  it('takes mutated bytes as another message that can be walked, or refuses them, and raises nothing else', async () => {
+    await fc.assert(
       fc.property(messages, fc.nat(), fc.nat(255), (message, position, value) => {
         const mutated = encode(message);
         mutated[position % mutated.length] = value;

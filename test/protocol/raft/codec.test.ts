@@ -89,8 +89,8 @@ function encode(message: RaftMessage): Buffer {
 }
 
 describe('the codec of raft messages', () => {
-  it('encodes the header of a single-entry append as the prefix of the full message', () => {
-    fc.assert(
+  it('encodes the header of a single-entry append as the prefix of the full message', async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         const entry = message.kind === 'append-request' ? message.entries[0] : undefined;
         fc.pre(message.kind === 'append-request' && entry !== undefined);
@@ -103,8 +103,8 @@ describe('the codec of raft messages', () => {
     );
   });
 
-  it('round-trips every message, and reads no trailing bytes', () => {
-    fc.assert(
+  it('round-trips every message, and reads no trailing bytes', async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         const bytes = Buffer.concat([encode(message), Buffer.from('rest')]);
         const reader = new ByteReader(bytes);
@@ -114,8 +114,8 @@ describe('the codec of raft messages', () => {
     );
   });
 
-  it('throws DecodeError for every truncated message', () => {
-    fc.assert(
+  it('throws DecodeError for every truncated message', async () => {
+    await fc.assert(
       fc.property(messages, (message) => {
         const bytes = encode(message);
         for (let size = 0; size < bytes.length; size++)
@@ -124,8 +124,8 @@ describe('the codec of raft messages', () => {
     );
   });
 
-  it('throws nothing but DecodeError for corrupted bytes', () => {
-    fc.assert(
+  it('throws nothing but DecodeError for corrupted bytes', async () => {
+    await fc.assert(
       fc.property(messages, fc.nat(), fc.nat(255), (message, position, value) => {
         const bytes = encode(message);
         bytes[position % bytes.length] = value;

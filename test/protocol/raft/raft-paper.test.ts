@@ -65,8 +65,8 @@ describe('section 5.2, leader election', () => {
     expect(effects.messagesAfterPersist).toHaveLength(1);
   });
 
-  it('the election timeout is randomized between one and two times its setting', () => {
-    fc.assert(
+  it('the election timeout is randomized between one and two times its setting', async () => {
+    await fc.assert(
       fc.property(fc.double({ min: 0, max: 0.999, noNaN: true }), (chance) => {
         const bench = new Bench({ options: { random: () => chance } });
         // Written as a sum: the smallest chances count there, and vanish beside a one.

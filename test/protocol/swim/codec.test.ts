@@ -63,8 +63,8 @@ function encode(message: SwimMessage): Buffer {
 }
 
 describe('the codec of membership messages', () => {
-  test('round-trips every message, and reads no trailing bytes', () => {
-    fc.assert(
+  test('round-trips every message, and reads no trailing bytes', async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         const reader = new ByteReader(Buffer.concat([encode(message), Buffer.from('rest')]));
         expect(swimMessage.read(reader)).toEqual(message);
@@ -74,8 +74,8 @@ describe('the codec of membership messages', () => {
     );
   });
 
-  test('refuses every message that is cut short', () => {
-    fc.assert(
+  test('refuses every message that is cut short', async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         const bytes = encode(message);
         for (let size = 0; size < bytes.length; size++)
@@ -85,8 +85,8 @@ describe('the codec of membership messages', () => {
     );
   });
 
-  test('takes mutated bytes as another message that can be sent on, or refuses them', () => {
-    fc.assert(
+  test('takes mutated bytes as another message that can be sent on, or refuses them', async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), fc.nat(255), (message, position, value) => {
         const bytes = encode(message);
         bytes[position % bytes.length] = value;

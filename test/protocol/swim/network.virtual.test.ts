@@ -171,8 +171,8 @@ function wreak(network: SwimNetwork, what: Mischief, who: string, other: string)
 
 describe('after random faults', () => {
   // Incarnations that go back are caught by the network as it runs.
-  test('all who live are seen alive by all within a bounded time, and the dead are dead everywhere', () => {
-    fc.assert(
+  test('all who live are seen alive by all within a bounded time, and the dead are dead everywhere', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 2, max: 7 }), anyMischief, (seed, nodes, mischief) => {
         const network = new SwimNetwork({ seed, nodes });
         network.run(500);

@@ -14,8 +14,8 @@ const NOW = VERSION_EPOCH_MS + 70_000_000_000;
 const DRIFT_MS = 2000;
 
 describe('versions', () => {
-  it('decompose into their time, counter and ordinal, up to the largest safe integer', () => {
-    fc.assert(
+  it('decompose into their time, counter and ordinal, up to the largest safe integer', async () => {
+    await fc.assert(
       fc.property(fc.nat(2 ** 40 - 1), fc.nat(63), fc.nat(127), (sinceEpoch, counter, ordinal) => {
         const version = composeVersion(VERSION_EPOCH_MS + sinceEpoch, counter, ordinal);
         expect(Number.isSafeInteger(version)).toBe(true);
@@ -95,13 +95,13 @@ describe('the hybrid clock', () => {
     for (let i = 1; i <= 1000; i++) expect(clock.next(0)).toBe(i * 128 + 1);
   });
 
-  it('gives every version once, ascending, whatever the wall clock and other nodes do', () => {
+  it('gives every version once, ascending, whatever the wall clock and other nodes do', async () => {
     const step = fc.record({
       wallMs: fc.integer({ min: -3000, max: 3000 }),
       observed: fc.option(fc.integer({ min: -5000, max: 5000 }), { nil: undefined }),
       above: fc.option(fc.integer({ min: -5000, max: 5000 }), { nil: undefined }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const clock = new HybridClock(7, DRIFT_MS);
         let last = 0;

@@ -169,9 +169,9 @@ describe('a forwarded request', () => {
     expect(arrive().isRepeat).toBe(false);
   });
 
-  test('round-trips with the session of the client or of the sending process', () => {
+  test('round-trips with the session of the client or of the sending process', async () => {
     const { hub } = new Fixture();
-    fc.assert(
+    await fc.assert(
       fc.property(anyRequest, (request) => {
         const remote = new RemoteRequest(shared(hub), 'n2', 1, encode(request));
         // A write goes through the log, whatever the flag says.
@@ -194,9 +194,9 @@ describe('a forwarded request', () => {
     );
   });
 
-  test('throws DecodeError if it is truncated, and nothing else if it is corrupted', () => {
+  test('throws DecodeError if it is truncated, and nothing else if it is corrupted', async () => {
     const { hub } = new Fixture();
-    fc.assert(
+    await fc.assert(
       fc.property(anyRequest, fc.nat(), fc.integer({ min: 1, max: 255 }), (request, at, mask) => {
         const whole = encode(request);
         for (let length = 0; length < whole.length; length++)

@@ -84,12 +84,12 @@ describe('the next step of a membership change', () => {
   });
 });
 
-test('membership steps reach any target without shrinking the group on the way', () => {
+test('membership steps reach any target without shrinking the group on the way', async () => {
   const members = fc.uniqueArray(fc.constantFrom('n1', 'n2', 'n3', 'n4', 'n5', 'n6'), {
     minLength: 1,
     maxLength: 5,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(members, members, (others, wanted) => {
       const first = [...new Set(['n1', ...others])];
       let configuration: Configuration = { voters: first, outgoing: [], learners: [] };

@@ -210,8 +210,8 @@ describe('retention notifications', () => {
     return list;
   }
 
-  test('round-trip, and decode to a prefix or throw DecodeError if truncated', () => {
-    fc.assert(
+  test('round-trip, and decode to a prefix or throw DecodeError if truncated', async () => {
+    await fc.assert(
       fc.property(fc.array(news, { maxLength: 6 }), (list) => {
         const body = encode(list);
         expect(decode(body)).toEqual(list);
@@ -230,8 +230,8 @@ describe('retention notifications', () => {
     );
   });
 
-  test('throw nothing but DecodeError if corrupted', () => {
-    fc.assert(
+  test('throw nothing but DecodeError if corrupted', async () => {
+    await fc.assert(
       fc.property(
         fc.array(news, { minLength: 1, maxLength: 4 }),
         fc.nat(),

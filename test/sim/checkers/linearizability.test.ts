@@ -114,7 +114,7 @@ describe('histories that are not linearizable are refused', () => {
 });
 
 describe('the search', () => {
-  it('agrees with trying every order, on random small histories', () => {
+  it('agrees with trying every order, on random small histories', async () => {
     const kinds: OperationKind[] = [
       'get',
       'set',
@@ -140,7 +140,7 @@ describe('the search', () => {
       { minLength: 1, maxLength: 6 },
     );
     const seen = { yes: 0, no: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, (parts) => {
         const history = parts.map((part, i): Operation => {
           const [text, flag, number] = part.answer;
@@ -172,9 +172,9 @@ describe('the search', () => {
     expect(Math.min(seen.yes, seen.no)).toBeGreaterThan(100);
   });
 
-  it('accepts every history of a real register and refuses most corrupted ones', () => {
+  it('accepts every history of a real register and refuses most corrupted ones', async () => {
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(
           fc.record({

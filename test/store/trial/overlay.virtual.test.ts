@@ -66,7 +66,7 @@ function observe(engine: Engine, from: number, to: number, limit: number): unkno
 
 const IDLE_HOST = { meter: () => {}, countRecord: () => {}, noteEffectBytes: () => {} };
 
-test('reads, ranks, walks, scans and counts merge the writes of an overlay with what is stored', () => {
+test('reads, ranks, walks, scans and counts merge the writes of an overlay with what is stored', async () => {
   const number = fc.nat(KEY_COUNT);
   const runs = fc.array(fc.tuple(fc.boolean(), number, fc.oneof(fc.constant(1), fc.nat(60))), {
     maxLength: 6,
@@ -83,7 +83,7 @@ test('reads, ranks, walks, scans and counts merge the writes of an overlay with 
     }
     expect(stored.digestOfSlot(SLOT)).toBe(digest);
   });
-  fc.assert(property, { seed: 1, numRuns: effort(60) });
+  await fc.assert(property, { seed: 1, numRuns: effort(60) });
 });
 
 test('repeated walks of a range see keys at its ends that are removed and then written again', () => {

@@ -68,9 +68,9 @@ class Fixture {
 }
 
 describe('forming a cluster', () => {
-  test('gives every node the same map, in whatever order hellos come, repeat and carry maps', () => {
+  test('gives every node the same map, in whatever order hellos come, repeat and carry maps', async () => {
     const anyHello = fc.tuple(fc.nat(2), fc.nat(2));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyHello, { maxLength: 25 }), (order) => {
         const fixtures = IDS.map((id) => new Fixture(id));
         const all = [...order, ...[0, 1, 2].flatMap((from) => [0, 1, 2].map((to) => [from, to] as const))];

@@ -62,8 +62,8 @@ describe('the gate for forwarded requests', () => {
     expect(admits(gate, 6)).toBe(false);
   });
 
-  test('preserves request order under any pattern of rejections and resends', () => {
-    fc.assert(
+  test('preserves request order under any pattern of rejections and resends', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.boolean(), { minLength: 1, maxLength: 200 }), fc.nat(), (verdicts, salt) => {
         const gate = new ForwardGate();
         const total = 20;

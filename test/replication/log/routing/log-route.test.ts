@@ -561,7 +561,7 @@ describe('the outcome of a request without a reply', () => {
     expect(write.replies).toHaveLength(1);
   });
 
-  test('is delivered exactly once under any sequence of events', () => {
+  test('is delivered exactly once under any sequence of events', async () => {
     const anyEvent = fc.oneof(
       fc.record({ what: fc.constant('submit' as const), write: fc.boolean() }),
       fc.record({
@@ -583,7 +583,7 @@ describe('the outcome of a request without a reply', () => {
       fc.record({ what: fc.constant('reset' as const), peer: fc.constantFrom('n2', 'n3') }),
       fc.record({ what: fc.constant('tick' as const), ms: fc.constantFrom(20, 700, 3000) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyEvent, { maxLength: 60 }), (events) => {
         const fixture = new Fixture();
         const all: Submitted[] = [];
