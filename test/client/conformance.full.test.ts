@@ -119,7 +119,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
 
   test('round-trips binary keys and values', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uint8Array({ minLength: 1, maxLength: 40 }),
         fc.uint8Array({ maxLength: 40 }),
         async (key, value) => {

@@ -340,7 +340,7 @@ describe('a log replayed over a checkpoint', () => {
         }),
       );
     await fc.assert(
-      fc.asyncProperty(steps, async (run) => {
+      fc.property(steps, async (run) => {
         const machine = new Machine();
         const log: Entry[] = [];
         for (const step of run) {

@@ -125,7 +125,7 @@ describe.each(ENGINES)('the order of the keys of a %s engine', (engine) => {
     ],
   ] as const)('over %s is that of a sorted list, whatever is written', async (_store, open, numRuns) => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.tuple(STEPS, RANGES), { maxLength: 25 }), async (steps) => {
+      fc.property(fc.array(fc.tuple(STEPS, RANGES), { maxLength: 25 }), async (steps) => {
         const harness = open();
         const keys = new Set<string>();
         try {

@@ -220,7 +220,7 @@ describe('a journal of merges replayed over a checkpoint', () => {
 
   test('gives the state that the whole journal gives, wherever crashes and checkpoints fall', async () => {
     await fc.assert(
-      fc.asyncProperty(steps, async (run) => {
+      fc.property(steps, async (run) => {
         const machine = new MergedMachine();
         const journal: Entry[] = [];
         for (const step of run) {

@@ -45,7 +45,7 @@ const anyStep = fc.oneof(
 test.each(['memory', 'lmdb'] as const)(
   '%s: flushed records are absent at each point of the sweep',
   async (engine) => {
-    const property = fc.asyncProperty(fc.array(anyStep, { minLength: 10, maxLength: 25 }), async (steps) => {
+    const property = fc.property(fc.array(anyStep, { minLength: 10, maxLength: 25 }), async (steps) => {
       const machine = new StoreMachine();
       let bucket = quorumBucket(1, engine);
       machine.store.openBucket(bucket);

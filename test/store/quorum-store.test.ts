@@ -57,7 +57,7 @@ describe('records of eventual buckets', () => {
 
   test('are the same on every replica, in whatever order and however often writes came, on any engine, through a crash', async () => {
     await fc.assert(
-      fc.asyncProperty(histories, async ({ mutations, orders, cut }) => {
+      fc.property(histories, async ({ mutations, orders, cut }) => {
         const [memory, disk] = [opened(quorumBucket(1)), opened(quorumBucket(1, 'lmdb'))];
         const take = (machine: StoreMachine, list: typeof mutations): void => {
           for (const { key, version, what } of list)

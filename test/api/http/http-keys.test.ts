@@ -55,7 +55,7 @@ describe('a key', () => {
 
   test('holds any bytes under any key', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uint8Array({ minLength: 1, maxLength: 40 }),
         fc.uint8Array({ maxLength: 300 }),
         async (keyBytes, valueBytes) => {

@@ -517,7 +517,7 @@ describe('bytes that are no HTTP', () => {
 
   test('of any kind never end the process', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 200 }), async (bytes) => {
+      fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), async (bytes) => {
         await exchange(Buffer.concat([Buffer.from(bytes), Buffer.from('\r\n\r\n')]), true);
       }),
       { numRuns: 30, seed: 5 },

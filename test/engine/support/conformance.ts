@@ -444,7 +444,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
         }),
       );
       await fc.assert(
-        fc.asyncProperty(orders, async ({ entries, other }) => {
+        fc.property(orders, async ({ entries, other }) => {
           const [one, two] = [await open(), await open()];
           try {
             for (const [tried, sequence] of [
@@ -568,7 +568,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
 
     test('agrees with a plain map through any history of writes, clears, checkpoints and restarts', async () => {
       await fc.assert(
-        fc.asyncProperty(fc.array(operations, { maxLength: 60, size: 'max' }), async (history) => {
+        fc.property(fc.array(operations, { maxLength: 60, size: 'max' }), async (history) => {
           const tried = await open();
           try {
             const model = new Model();

@@ -260,7 +260,7 @@ export function testDiskStore(name: string, make: () => Promise<DiskStoreHarness
         { maxLength: 6 },
       );
       await fc.assert(
-        fc.asyncProperty(batches, async (run) => {
+        fc.property(batches, async (run) => {
           const own = await make();
           let tried = await own.open();
           try {

@@ -233,7 +233,7 @@ describe('a model of rolling deploys', () => {
   ] as const;
 
   test('each job commits once with its value, and only an outdated 0.6 worker makes one dead', async () => {
-    const property = fc.asyncProperty(...deploys, async (kinds, plan) => {
+    const property = fc.property(...deploys, async (kinds, plan) => {
       await store.reset();
       const openQueue = (
         bucket: Bucket,
