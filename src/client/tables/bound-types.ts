@@ -31,8 +31,8 @@ const BOUND_OF_ISO_TEXT = /^\d{0,4}(?:(\D)\1*)?$|^\d{4}-(?!\d-)|^(\d)\2*$/u;
 const describeType = (value: unknown): string =>
   typeof value === 'string' ? 'text' : `a ${getTypeTag(value).toLowerCase()}`;
 
-function decodeField(base: string, { leading }: FieldBound, key: Buffer): unknown {
-  return decodeTuple(key.toString('utf8', base.length))[leading.length];
+function decodeField(base: string, { at }: FieldBound, key: Buffer): unknown {
+  return decodeTuple(key.toString('utf8', base.length))[at];
 }
 
 /** Returns whether the bound is text such as `String(date)`, and the key an ISO date. */
@@ -133,11 +133,7 @@ export class BoundTypeChecker {
     return Array.isArray(await readAs([])) ? describe(describeType(read)) : undefined;
   }
 
-  async #readNeighbours(
-    { base, signal }: CheckedRange,
-    { leading, value }: FieldBound,
-  ): Promise<KeyedEntry[]> {
-    const prefix = base + encodeTuple(leading);
+  async #readNeighbours({ signal }: CheckedRange, { prefix, value }: FieldBound): Promise<KeyedEntry[]> {
     const key = prefix + encodeTuple([value]);
     const sides = [{ to: key, reverse: true }, { from: key }].map(async (side) => {
       for await (const entry of this.#bucket.entries({ ...side, prefix, limit: 1, signal })) return [entry];

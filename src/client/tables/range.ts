@@ -1,34 +1,48 @@
 /**
  * Parses the options of a range of rows, whose bounds are given by name (`where`) or by position (`prefix`, `from` and `to`).
  *
- * Invariant: each option only narrows the range, so a forged position cannot reach rows outside it.
+ * Invariants:
+ * - each option only narrows the range, so a forged position cannot reach rows outside it;
+ * - nothing that JSON can express is a condition, so a value from a request selects only the rows that have it;
+ * - no bound selects a row whose bounded field is null.
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import { endOfPrefix, type KeyRange, rangeBefore, restOfRange, toKeyRange } from '../../base/key-range.js';
 import { checkLimit, parseFlag } from '../bucket/arguments.js';
+import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
 import { hasFields } from '../json/values.js';
-import { isFieldOfHeldLock, warn } from '../known-options.js';
+import { isFieldOfHeldLock } from '../known-options.js';
 import type { TableScan } from './index-pages.js';
 import type { TableLayout } from './layout.js';
-import { encodeLeadingTuple, encodeTuple } from './tuples.js';
+import { isNullCondition, isRangeCondition } from './lookups/conditions.js';
+import { AFTER_NULL, checkKeyLength, checkLeadingTuple, encodeArgument, NULL_PART } from './tuples.js';
 import type { KeyPart, RowRangeOptions } from './types.js';
 
 export type UncheckedRowRange = Omit<RowRangeOptions<never>, 'prefix' | 'from' | 'to'> &
   Partial<Record<'where' | 'prefix' | 'from' | 'to' | 'filter', unknown>>;
 
-/** A value that a range compares with one field. */
+/** A value that a lookup compares with one field. */
 export interface FieldBound {
   readonly field: string;
+  /** The position of the field in the key or the index. */
+  readonly at: number;
   readonly value: KeyPart;
-  /** The bound applies among the rows whose earlier fields have these values. */
-  readonly leading: readonly KeyPart[];
+  readonly kind: 'equal' | 'startsWith' | 'order';
+  /** The bound applies among the keys that begin with this. */
+  readonly prefix: string;
 }
 
-interface BoundedRange {
-  readonly prefix: string;
-  readonly range: KeyRange;
+export interface RowRange {
+  readonly scan: TableScan;
   readonly bounds: readonly FieldBound[];
+  /** The first field for which the range asks for null. */
+  readonly nullField: string | undefined;
+  /** The positions of the fields that have a bound, and so must not be null. `to` is exclusive. */
+  readonly bounded: { readonly from: number; readonly to: number };
 }
+
+/** Values that replace those of the caller, by their field. They apply to all bounds but those of the kind `order`. */
+export type ConvertedValues = ReadonlyMap<string, KeyPart>;
 
 const POSITION = /^([0-9a-f]{2})*$/;
 const POSITIONAL_BOUNDS = ['prefix', 'from', 'to'] as const;
@@ -44,39 +58,91 @@ const OPERATORS = new Map<string, (range: KeyRange, key: Buffer) => KeyRange>([
   ['startsWith', (range, key) => toKeyRange({ ...range, prefix: key.subarray(0, -1) })],
 ]);
 
-function listBounds(
-  fields: readonly string[],
-  leading: readonly KeyPart[],
-  values: unknown = [],
-): FieldBound[] {
-  return (values as readonly KeyPart[]).map((value, at, all) => ({
-    field: fields[leading.length + at]!,
-    value,
-    leading: [...leading, ...all.slice(0, at)],
-  }));
+/** Collects a range field by field: first the values, and then the bounds of the fields after them. */
+class RangeBuilder {
+  readonly bounds: FieldBound[] = [];
+  prefix: string;
+  range = toKeyRange({});
+  nullField: string | undefined;
+  equalCount = 0;
+  boundedCount = 0;
+  readonly fields: readonly string[];
+  readonly #converted: ConvertedValues | undefined;
+
+  constructor(base: string, fields: readonly string[], converted: ConvertedValues | undefined) {
+    this.prefix = base;
+    this.fields = fields;
+    this.#converted = converted;
+  }
+
+  addEqual(option: string, value: unknown): void {
+    if (isNullCondition(value)) {
+      this.nullField ??= this.fields[this.equalCount];
+      this.prefix += NULL_PART;
+    } else this.prefix = this.#encode(option, 'equal', this.prefix, this.equalCount, value);
+    this.equalCount++;
+  }
+
+  /** `values` belong to the fields after those of `addEqual`. */
+  addBound(option: string, operator: string, values: readonly unknown[]): void {
+    const kind = operator === 'startsWith' ? operator : 'order';
+    let key = this.prefix;
+    for (const [offset, value] of values.entries())
+      key = this.#encode(option, kind, key, this.equalCount + offset, value);
+    if (values.length > 0) this.range = OPERATORS.get(operator)!(this.range, Buffer.from(key));
+    this.excludeNull(values.length);
+  }
+
+  /** Null in the first bounded field lies before the range. The reader skips it in the later ones. */
+  excludeNull(fieldCount: number): void {
+    this.boundedCount = Math.max(this.boundedCount, fieldCount);
+    if (fieldCount > 0) this.range = restOfRange(this.range, Buffer.from(this.prefix + AFTER_NULL), false);
+  }
+
+  #encode(option: string, kind: FieldBound['kind'], prefix: string, at: number, given: unknown): string {
+    const field = this.fields[at]!;
+    const value = (kind === 'order' ? undefined : this.#converted?.get(field)) ?? given;
+    const subject = `the value of ${option} for the field ${field}`;
+    if (value === undefined || value === null)
+      throw new QuoinError('WRONG_ARGUMENTS', `${option} has ${value} for the field ${field}`, {
+        remedy: `Pass a value. In an index, where: { ${field}: isNull() } selects the rows without one.`,
+      });
+    let key: string;
+    try {
+      key = prefix + encodeArgument(subject, [value]);
+    } catch (error) {
+      if (hasErrorCode(error, 'KEY_TOO_LARGE')) throw error;
+      throw new QuoinError('WRONG_ARGUMENTS', `${subject} is invalid: ${asError(error).message}`);
+    }
+    checkKeyLength(subject, Buffer.byteLength(key));
+    this.bounds.push({ field, at, value: value as KeyPart, kind, prefix });
+    return key;
+  }
 }
 
-function parsePositional(base: string, fields: readonly string[], options: UncheckedRowRange): BoundedRange {
-  const prefix = base + encodeLeadingTuple('prefix', fields, options.prefix);
-  const equal = (options.prefix ?? []) as readonly KeyPart[];
-  const from = encodeLeadingTuple('from', fields.slice(equal.length), options.from);
-  const to = encodeLeadingTuple('to', fields.slice(equal.length), options.to);
-  const toKey = (bound: string): Buffer => Buffer.from(prefix + bound);
-  return {
-    prefix,
-    range: toKeyRange({ prefix: toKey(''), from: toKey(from), to: to === '' ? undefined : toKey(to) }),
-    bounds: [
-      ...listBounds(fields, [], equal),
-      ...listBounds(fields, equal, options.from),
-      ...listBounds(fields, equal, options.to),
-    ],
-  };
+function parsePositional(builder: RangeBuilder, options: UncheckedRowRange): void {
+  for (const value of checkLeadingTuple('prefix', builder.fields, options.prefix))
+    builder.addEqual('prefix', value);
+  const rest = builder.fields.slice(builder.equalCount);
+  builder.addBound('from', 'gte', checkLeadingTuple('from', rest, options.from));
+  builder.addBound('to', 'lt', checkLeadingTuple('to', rest, options.to));
 }
 
 function toWhereError(fields: readonly string[], problem: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', `where ${problem}`, {
-    remedy: `Give values for the first fields of [${fields.join(', ')}], and for the next one any of ${[...OPERATORS.keys()].join(', ')}. Other conditions need an index, or the filter of page.`,
+    remedy: `Give values for the first fields of [${fields.join(', ')}], and for the next one range() with any of ${[...OPERATORS.keys()].join(', ')}. Other conditions need an index, or the filter of page.`,
   });
+}
+
+/** The message repeats no value, because the object may come from a request. */
+function toPlainObjectError(field: string, given: object): QuoinError {
+  const operators = [...OPERATORS.keys()].filter((operator) => Object.hasOwn(given, operator));
+  const bounds = (operators.length > 0 ? operators : ['gte', 'lt']).map((operator) => `${operator}: …`);
+  return new QuoinError(
+    'WRONG_ARGUMENTS',
+    `where has a plain object for the field ${field}; a condition is written ${field}: range({ ${bounds.join(', ')} })`,
+    { remedy: "Import range from 'quoin'. If the object comes from a request, reject that request instead." },
+  );
 }
 
 /** Returns the fields of `where` with their values or conditions, in the order of the key. */
@@ -84,69 +150,72 @@ function listWhereFields(fields: readonly string[], options: UncheckedRowRange):
   const { where } = options;
   const mixed = POSITIONAL_BOUNDS.find((name) => options[name] !== undefined);
   if (mixed !== undefined) throw toWhereError(fields, `cannot be combined with ${mixed}`);
-  if (!hasFields(where)) throw toWhereError(fields, 'must be an object with fields');
+  if (!hasFields(where) || isRangeCondition(where) || isNullCondition(where))
+    throw toWhereError(fields, 'must be an object with fields');
   const names = Object.keys(where);
   const unknown = names.find((name) => !fields.includes(name));
   if (unknown !== undefined)
-    throw toWhereError(fields, `has the field ${unknown}, which is not one of [${fields.join(', ')}]`);
+    throw toWhereError(
+      fields,
+      `has the field ${quoteKeyText(unknown)}, which is not one of [${fields.join(', ')}]`,
+    );
   const used = fields.slice(0, fields.findLastIndex((field) => names.includes(field)) + 1);
-  const gap = used.slice(0, -1).find((field) => !names.includes(field) || hasFields(where[field]));
+  const gap = used.slice(0, -1).find((field) => !names.includes(field) || isRangeCondition(where[field]));
   if (gap !== undefined)
     throw toWhereError(fields, `needs one value for the field ${gap}, which comes before ${used.at(-1)}`);
   return used.map((field) => [field, where[field]]);
 }
 
-function parseWhere(base: string, fields: readonly string[], options: UncheckedRowRange): BoundedRange {
-  const bounds: FieldBound[] = [];
-  let leading: readonly KeyPart[] = [];
-  let prefix = base;
-  const addBound = (field: string, value: unknown): string => {
-    if (value === undefined || value === null)
-      throw toWhereError(fields, `has ${value} for the field ${field}`);
-    bounds.push({ field, value: value as KeyPart, leading });
-    try {
-      return prefix + encodeTuple([value]);
-    } catch (error) {
-      throw toWhereError(fields, `has an invalid value for the field ${field}: ${asError(error).message}`);
-    }
-  };
-  let range = toKeyRange({});
+function parseWhere(builder: RangeBuilder, options: UncheckedRowRange): void {
+  const { fields } = builder;
   for (const [field, wanted] of listWhereFields(fields, options)) {
-    if (!hasFields(wanted)) {
-      prefix = addBound(field, wanted);
-      leading = [...leading, wanted as KeyPart];
+    if (!isRangeCondition(wanted)) {
+      if (!isNullCondition(wanted) && hasFields(wanted)) throw toPlainObjectError(field, wanted);
+      builder.addEqual('where', wanted);
       continue;
     }
-    for (const [operator, value] of Object.entries(wanted)) {
-      const narrow = OPERATORS.get(operator);
-      if (narrow === undefined)
-        throw toWhereError(fields, `has the unknown operator ${operator} for the field ${field}`);
+    builder.excludeNull(1);
+    for (const [operator, value] of Object.entries(wanted.bounds)) {
+      if (!OPERATORS.has(operator))
+        throw toWhereError(
+          fields,
+          `has the unknown operator ${quoteKeyText(operator)} for the field ${field}`,
+        );
       if (operator === 'startsWith' && typeof value !== 'string')
         throw toWhereError(fields, `needs text in startsWith for the field ${field}`);
-      range = narrow(range, Buffer.from(addBound(field, value)));
+      builder.addBound('where', operator, [value]);
     }
   }
-  return { prefix, range: toKeyRange({ ...range, prefix: Buffer.from(prefix) }), bounds };
 }
 
-/** `base` is what the keys of the rows, or of the index, begin with. Throws WRONG_ARGUMENTS. */
+function parsePosition(base: string, after: unknown): Buffer {
+  if (typeof after === 'string') checkKeyLength('after', base.length + after.length / 2);
+  if (typeof after !== 'string' || !POSITION.test(after))
+    throw new QuoinError('WRONG_ARGUMENTS', 'after must be the position of a row');
+  return Buffer.concat([Buffer.from(base), Buffer.from(after, 'hex')]);
+}
+
+/** `base` is what the keys of the rows, or of the index, begin with. Throws WRONG_ARGUMENTS or KEY_TOO_LARGE. */
 export function parseRowRange(
   base: string,
   fields: readonly string[],
   options: UncheckedRowRange,
-): { readonly scan: TableScan; readonly bounds: readonly FieldBound[] } {
+  converted?: ConvertedValues,
+): RowRange {
   const limit = checkLimit(options.limit);
-  const parse = options.where === undefined ? parsePositional : parseWhere;
-  const { prefix, range, bounds } = parse(base, fields, options);
+  const builder = new RangeBuilder(base, fields, converted);
+  (options.where === undefined ? parsePositional : parseWhere)(builder, options);
+  const { prefix, bounds, nullField, equalCount, boundedCount } = builder;
   const isReverse = parseFlag('reverse', options.reverse);
+  const whole = toKeyRange({ ...builder.range, prefix: Buffer.from(prefix) });
   const after = options.after ?? '';
-  if (typeof after !== 'string' || !POSITION.test(after))
-    throw new QuoinError('WRONG_ARGUMENTS', 'after must be the position of a row');
-  const left =
-    after === ''
-      ? range
-      : rangeBefore(range, Buffer.concat([Buffer.from(base), Buffer.from(after, 'hex')]), !isReverse);
-  return { scan: { prefix, range: left, isReverse, limit, signal: options.signal }, bounds };
+  const range = after === '' ? whole : rangeBefore(whole, parsePosition(base, after), !isReverse);
+  return {
+    scan: { prefix, range, isReverse, limit, signal: options.signal },
+    bounds,
+    nullField,
+    bounded: { from: equalCount, to: equalCount + boundedCount },
+  };
 }
 
 function toClearError(problem: string): QuoinError {
@@ -171,14 +240,19 @@ export function checkClearOptions(layout: TableLayout, options: unknown): void {
     if (value === '' || isEmptyObject(value) || isEmptyEnd) throw toClearError(`has got an empty ${name}`);
   }
   for (const [field, wanted] of Object.entries(options.where ?? {}))
-    if (isEmptyObject(wanted) || (hasFields(wanted) && wanted.startsWith === ''))
+    if (isRangeCondition(wanted) && (isEmptyObject(wanted.bounds) || wanted.bounds.startsWith === ''))
       throw toClearError(`has got an empty condition for the field ${field}`);
   // The types do not reveal a forgotten prefix if two fields have the same one.
   const { name, key } = layout;
-  for (const bound of options.prefix === undefined ? [options.from, options.to] : [])
+  for (const bound of (options.prefix ?? options.where) === undefined ? [options.from, options.to] : [])
     if (Array.isArray(bound) && bound.length > 0 && bound.length < key.length)
-      warn(
-        `table '${name}': clear has no prefix, so its bound applies to the field ${key[0]}, the first of [${key.join(', ')}]; name the fields with where`,
+      throw new QuoinError(
+        'WRONG_ARGUMENTS',
+        `table '${name}': clear has no prefix, so its bound would apply to the field ${key[0]}, the first of [${key.join(', ')}]`,
+        {
+          remedy:
+            'Name the fields with where, or add the prefix. prefix: [] says that the first field is meant.',
+        },
       );
 }
 

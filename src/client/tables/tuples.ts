@@ -3,12 +3,18 @@
  *
  * Invariants:
  * - the UTF-8 bytes of two encodings sort as their tuples do, because no content has a byte below `%`;
- * - one encoding is a prefix of another only if its tuple is.
+ * - one encoding is a prefix of another only if its tuple is;
+ * - null sorts before all other values. Only an index has it, and `encodeTuple` rejects it.
  */
 import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import { getTypeTag } from '../json/values.js';
 
 type Scalar = string | number | boolean;
+
+export const NULL_PART = 'a#';
+/** Every other value sorts after this text, and null before it. */
+export const AFTER_NULL = 'b';
 
 const SIGN_BIT = 1n << 63n;
 const ALL_BITS = (1n << 64n) - 1n;
@@ -66,7 +72,8 @@ function encodePart(part: unknown): string {
   );
 }
 
-function decodePart(text: string): Scalar {
+function decodePart(text: string): Scalar | null {
+  if (text === 'a') return null;
   const content = text.slice(1);
   if (text.startsWith('s')) return decodeURIComponent(content);
   if (text.startsWith('b')) return content === '1';
@@ -81,13 +88,25 @@ export function encodeTuple(parts: readonly unknown[]): string {
   return text;
 }
 
-export function decodeTuple(text: string): Scalar[] {
+/** Encodes the values of an index, which may be null. */
+export function encodeIndexTuple(parts: readonly unknown[]): string {
+  let text = '';
+  for (const part of parts) text += part === null ? NULL_PART : encodePart(part);
+  return text;
+}
+
+export function decodeTuple(text: string): (Scalar | null)[] {
   return text.split('#').slice(0, -1).map(decodePart);
+}
+
+/** Returns whether one of the values at these positions of an encoded tuple is null. */
+export function hasNullAt(text: string, from: number, to: number): boolean {
+  return text.includes(NULL_PART) && text.split('#', to).includes('a', from);
 }
 
 /** Returns a primary key as `get` takes it: a single value needs no tuple. */
 export function decodeRowKey(id: string): Scalar | Scalar[] | undefined {
-  const values = decodeTuple(id);
+  const values = decodeTuple(id) as Scalar[];
   return values.length > 1 ? values : values[0];
 }
 
@@ -96,18 +115,36 @@ export function quoteTuple(text: string): string {
   return JSON.stringify(decodeTuple(text));
 }
 
+/** Throws KEY_TOO_LARGE. No row has such a key, so no lookup needs one. */
+export function checkKeyLength(subject: string, bytes: number): void {
+  if (bytes > LIMITS.maxKeyBytes)
+    throw new QuoinError('KEY_TOO_LARGE', `${subject} is longer than a key of ${LIMITS.maxKeyBytes} bytes`, {
+      remedy: 'Limit the length of the value before the call.',
+    });
+}
+
+/** Encodes values of a lookup. Long text is rejected before it is escaped, because it may come from a request. */
+export function encodeArgument(subject: string, parts: readonly unknown[]): string {
+  for (const part of parts) if (typeof part === 'string') checkKeyLength(subject, part.length);
+  return encodeTuple(parts);
+}
+
 /** Encodes an argument that has a value for each field. */
 export function encodeWholeTuple(fields: readonly string[], key: unknown): string {
   const parts: readonly unknown[] = Array.isArray(key) ? key : [key];
-  if (parts.length === fields.length) return encodeTuple(parts);
+  if (parts.length === fields.length) return encodeArgument('the key', parts);
   throw new QuoinError('WRONG_ARGUMENTS', `the key must have the values of [${fields.join(', ')}]`);
 }
 
-/** Encodes an argument that has values for the first fields. */
-export function encodeLeadingTuple(option: string, fields: readonly string[], parts: unknown = []): string {
-  if (Array.isArray(parts) && parts.length <= fields.length) return encodeTuple(parts);
+/** Checks an argument that has values for the first fields. */
+export function checkLeadingTuple(option: string, fields: readonly string[], parts: unknown = []): unknown[] {
+  if (Array.isArray(parts) && parts.length <= fields.length) return [...(parts as unknown[])];
   throw new QuoinError(
     'WRONG_ARGUMENTS',
     `${option} must be an array with the first values of [${fields.join(', ')}]`,
   );
+}
+
+export function encodeLeadingTuple(option: string, fields: readonly string[], parts: unknown): string {
+  return encodeArgument(option, checkLeadingTuple(option, fields, parts));
 }

@@ -2,9 +2,9 @@
 import type { Changes } from '../bucket/changes.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import type { JsonOptions } from '../json/options.js';
+import type { KeyPart, RangeCondition } from './lookups/conditions.js';
 
-/** What a field of a primary key or an index can hold. */
-export type KeyPart = string | number | boolean | Date;
+export type { KeyPart, RangeBounds, RangeCondition } from './lookups/conditions.js';
 
 /** The names of the fields of `Row` whose type is `Allowed`. */
 export type FieldName<Row, Allowed> = string &
@@ -79,20 +79,11 @@ export interface RowRangeOptions<Values> extends CallOptions {
   readonly after?: string | null | undefined;
 }
 
-/** The bounds of one field. A row must satisfy all of them. */
-export interface FieldCondition<Value> {
-  readonly gt?: Value;
-  readonly gte?: Value;
-  readonly lt?: Value;
-  readonly lte?: Value;
-  readonly startsWith?: Value extends string ? string : never;
-}
-
-/** Values for the first fields of a primary key or an index, and a value or a condition for the next one. */
+/** Values for the first fields of a primary key or an index, and a value or a `range` for the next one. */
 export type RowWhere<Row, Fields> = {
   readonly [Name in Fields[number & keyof Fields] & keyof Row]?:
     | NonNullable<Row[Name]>
-    | FieldCondition<NonNullable<Row[Name]>>;
+    | RangeCondition<NonNullable<Row[Name]>>;
 };
 
 export interface RowQueryOptions<Row, Fields> extends RowRangeOptions<FieldValues<Row, Fields>> {

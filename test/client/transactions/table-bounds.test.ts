@@ -1,7 +1,8 @@
 /** Ranges of tables by name, bounds of the wrong type, and the filter of a page. */
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import type { Bucket } from '../../../src/client/index.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import { type Bucket, range } from '../../../src/client/index.js';
 import { beforeEachWithBucket, recordWarnings } from './setup.js';
 
 const toDay = (day: number): Date => new Date(Date.UTC(2020, 0, day));
@@ -26,13 +27,13 @@ async function openReadings(days = 3) {
 test.each([
   [{ sensor: '1' }, '1/0 1/1 1/2'],
   [{ at: toDay(1), sensor: '1' }, '1/1'],
-  [{ sensor: '1', at: { lt: toDay(1) } }, '1/0'],
-  [{ sensor: '1', at: { lte: toDay(1) } }, '1/0 1/1'],
-  [{ sensor: '1', at: { gt: toDay(1) } }, '1/2'],
-  [{ sensor: '1', at: { gte: toDay(1), lt: toDay(2) } }, '1/1'],
-  [{ sensor: '1', at: { gt: toDay(2), lt: toDay(0) } }, ''],
-  [{ sensor: { lte: '1' } }, '1/0 1/1 1/2'],
-  [{ sensor: { gt: '1', startsWith: '1' } }, '10/0 10/1 10/2'],
+  [{ sensor: '1', at: range({ lt: toDay(1) }) }, '1/0'],
+  [{ sensor: '1', at: range({ lte: toDay(1) }) }, '1/0 1/1'],
+  [{ sensor: '1', at: range({ gt: toDay(1) }) }, '1/2'],
+  [{ sensor: '1', at: range({ gte: toDay(1), lt: toDay(2) }) }, '1/1'],
+  [{ sensor: '1', at: range({ gt: toDay(2), lt: toDay(0) }) }, ''],
+  [{ sensor: range({ lte: '1' }) }, '1/0 1/1 1/2'],
+  [{ sensor: range({ gt: '1', startsWith: '1' }) }, '10/0 10/1 10/2'],
 ])('where %j reads and clears the rows %j', async (where, expected) => {
   const readings = await openReadings();
   const { rows } = await readings.page({ where });
@@ -41,27 +42,79 @@ test.each([
 });
 
 test.each([
-  [{ to: [toDay(1)] }, 'a date for the field sensor'],
-  [{ from: [5] }, 'a number for the field sensor'],
+  [{ to: ['s'] }, 'clear has no prefix'],
+  [{ from: ['1'] }, 'clear has no prefix'],
+  [{ prefix: [], to: [toDay(1)] }, 'a date for the field sensor'],
+  [{ prefix: [], from: [5] }, 'a number for the field sensor'],
   [{ prefix: ['1'], from: [toDay(1).getTime()] }, 'a number for the field at'],
-  [{ where: { sensor: '1', at: { lt: 'yesterday' } } }, 'text for the field at'],
-  [{ where: { at: { lt: toDay(1) } } }, 'one value for the field sensor'],
-  [{ where: { sensor: '1', day: 1 } }, 'the field day'],
+  [{ where: { sensor: '1', at: range({ lt: 'yesterday' }) } }, 'text for the field at'],
+  [{ where: { at: range({ lt: toDay(1) }) } }, 'one value for the field sensor'],
+  [{ where: { sensor: '1', day: 1 } }, "the field 'day'"],
   [{ where: { sensor: undefined } }, 'undefined for the field sensor'],
-  [{ where: { sensor: '1', at: { lt: undefined } } }, 'undefined for the field at'],
-  [{ where: { sensor: '1', at: { before: toDay(1) } } }, 'unknown operator before'],
+  [{ where: { sensor: '1', at: range({ lt: undefined as never }) } }, 'undefined for the field at'],
+  [{ where: { sensor: '1', at: range({ before: toDay(1) } as never) } }, "unknown operator 'before'"],
   [{ where: { sensor: '1' }, to: ['s'] }, 'combined with to'],
   [{ where: {} }, 'an empty where'],
-  [{ where: { sensor: {} } }, 'an empty condition'],
-  [{ where: { sensor: { startsWith: '' } } }, 'an empty condition'],
+  [{ where: { sensor: range({}) } }, 'an empty condition'],
+  [{ where: { sensor: range({ startsWith: '' }) } }, 'an empty condition'],
   [{ prefix: ['s1'], to: [] }, 'an empty to'],
   [{ after: '' }, 'an empty after'],
   [{ filter: () => false }, 'no option filter'],
-])('clear rejects %j before it deletes a row', async (range, message) => {
-  recordWarnings();
+])('clear rejects %j before it deletes a row', async (options, message) => {
   const readings = await openReadings();
-  await expect(readings.clear(range as never)).rejects.toThrow(message);
+  await expect(readings.clear(options as never)).rejects.toThrow(message);
   expect(await readings.count()).toBe(9);
+});
+
+test('clear takes a bound of the first field with an empty prefix', async () => {
+  expect(await (await openReadings()).clear({ prefix: [], to: ['s'] })).toBe(6);
+});
+
+test.each([
+  ['{"gt":""}', 'sensor: range({ gt: … })'],
+  ['{}', 'sensor: range({ gte: …, lt: … })'],
+  [JSON.stringify(range({ gt: '' })), 'a plain object for the field sensor'],
+  ['{"Symbol(quoin.condition)":"range","bounds":{"gt":""}}', 'a plain object for the field sensor'],
+  ['null', 'null for the field sensor'],
+  ['["1"]', 'for the field sensor is invalid'],
+])('the value %s of a request is no condition, in reads and in clear', async (body, message) => {
+  const readings = await openReadings();
+  const where = { sensor: JSON.parse(body) as string };
+  await expect(readings.page({ where })).rejects.toThrow(message);
+  await expect(readings.count({ where })).rejects.toThrow(message);
+  await expect(readings.clear({ where })).rejects.toThrow(message);
+  expect(await readings.count()).toBe(9);
+});
+
+test('the types reject a plain object, null, and a condition of another type', async () => {
+  const readings = await openReadings();
+  const calls = [
+    // @ts-expect-error: A condition needs `range`.
+    () => readings.count({ where: { sensor: { gt: '' } } }),
+    // @ts-expect-error: Null is no value.
+    () => readings.count({ where: { sensor: null } }),
+    // @ts-expect-error: The field holds text.
+    () => readings.clear({ where: { sensor: range({ gt: 1 }) } }),
+    // @ts-expect-error: Only text has a start.
+    () => readings.clear({ where: { sensor: '1', at: range({ startsWith: 'x' }) } }),
+  ];
+  for (const call of calls) await expect(call()).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+});
+
+test('values and positions may be as long as a key, and no longer', async () => {
+  const names = bucket.table('names', z.object({ name: z.string() }), { key: ['name'] });
+  const name = 'n'.repeat(LIMITS.maxKeyBytes - 'table:names:row:s#'.length);
+  await names.setMany([{ name }, { name: 'z' }]);
+  const { rows, next } = await names.page({ where: { name: range({ gte: name }) }, limit: 1 });
+  expect([rows[0]?.name === name, (await names.page({ after: next })).rows]).toEqual([true, [{ name: 'z' }]]);
+  for (const options of [
+    { where: { name: `${name}n` } },
+    { where: { name: range({ lt: ' '.repeat(name.length / 2) }) } },
+    { from: ['n'.repeat(20_000_000)] },
+    { after: `${next}00` },
+    { after: '00'.repeat(10_000_000) },
+  ])
+    await expect(names.page(options)).rejects.toMatchObject({ code: 'KEY_TOO_LARGE' });
 });
 
 test('clear rejects a date for serial numbers that only resemble months', async () => {
@@ -93,7 +146,7 @@ test('clear takes text that only marks an end of ISO days', async () => {
 test('a read warns of a bound of another type, also in an index', async () => {
   const warnings = recordWarnings();
   const byDay = (await openReadings()).index('byDay');
-  expect([await byDay.count({ where: { day: { lt: 1 } } }), warnings]).toEqual([3, []]);
+  expect([await byDay.count({ where: { day: range({ lt: 1 }) } }), warnings]).toEqual([3, []]);
   expect(await byDay.count({ to: ['1' as never] })).toBe(9);
   expect(warnings).toEqual([expect.stringContaining('text for the field day')]);
 });
@@ -106,12 +159,12 @@ test('clear takes either type of a key with mixed types, also one that no row ha
 
 test('a filter fills its page from beyond the first batch of rows, and the next page continues there', async () => {
   const readings = await openReadings(120);
-  const range = { limit: 2, filter: ({ day }: { day: number }) => day === 110 };
+  const query = { limit: 2, filter: ({ day }: { day: number }) => day === 110 };
   const readPages = async (source: {
-    page(options: typeof range & { after: string | undefined }): ReturnType<typeof readings.page>;
+    page(options: typeof query & { after: string | undefined }): ReturnType<typeof readings.page>;
   }) => {
-    const first = await source.page({ ...range, after: '' });
-    const second = await source.page({ ...range, after: first.next });
+    const first = await source.page({ ...query, after: '' });
+    const second = await source.page({ ...query, after: first.next });
     expect([first, second]).toMatchObject([
       { rows: [{ sensor: '1' }, { sensor: '10' }] },
       { rows: [{ sensor: 's' }], next: undefined },
