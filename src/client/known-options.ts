@@ -2,9 +2,11 @@
  * Rejects unknown options. JavaScript has no compiler to catch a misspelled name, and `{ ttl: 5000 }` instead of `{ ttlMs:
  * 5000 }` would write a key that never expires.
  */
-import { QuoinError } from '../base/errors.js';
+import { asError, QuoinError } from '../base/errors.js';
 import { findNearestWord } from '../base/suggestion.js';
+import { isVisibleLine, visibleLine } from '../base/visible-text.js';
 
+const WARNING_NAME = 'QuoinWarning';
 /** Each warning is emitted once per process, up to this many distinct warnings. */
 const MAX_WARNINGS = 100;
 /** The simulator empties this for each run. */
@@ -17,10 +19,29 @@ export function warn(message: string): void {
   emitProcessWarning(message);
 }
 
+/** Keys, ids and the messages of errors may come from an application's users, so a warning is escaped to stay on its line. */
 export function emitProcessWarning(message: string): void {
+  emitEscaped(visibleLine(message));
+}
+
+/** Emits an error of the application as it is, unless its text needs escapes. Then it becomes the warning's `cause`. */
+export function emitErrorWarning(thrown: unknown): void {
+  const error = asError(thrown);
+  const { code, detail } = error as { readonly code?: unknown; readonly detail?: unknown };
+  // Node.js prints these fields too.
+  const fields = [code, detail].filter((field) => typeof field === 'string');
+  if (isVisibleLine(String(error)) && detail === undefined && fields.every(isVisibleLine)) emitEscaped(error);
+  else {
+    const warning = new Error(visibleLine([String(error), ...fields].join('; ')), { cause: error });
+    emitEscaped(Object.assign(warning, { name: WARNING_NAME }));
+  }
+}
+
+function emitEscaped(warning: string | Error): void {
   const runtime: { readonly process?: Partial<NodeJS.Process> } = globalThis;
-  if (runtime.process?.emitWarning === undefined) console.warn(message);
-  else runtime.process.emitWarning(message, 'QuoinWarning');
+  if (runtime.process?.emitWarning === undefined) console.warn(String(warning));
+  else if (typeof warning === 'string') runtime.process.emitWarning(warning, WARNING_NAME);
+  else runtime.process.emitWarning(warning);
 }
 
 /** Calls a hook of the application at once. No caller awaits it, so its exception or rejection would end the process. */

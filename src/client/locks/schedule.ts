@@ -11,12 +11,12 @@
  * - a process retries the record of a run that it has finished, never the run.
  */
 
-import { asError, QuoinError } from '../../base/errors.js';
+import { QuoinError } from '../../base/errors.js';
 import { checkCallback } from '../bucket/arguments.js';
 import type { Bucket, Bytes } from '../bucket/bucket.js';
 import { LAST_RUN_SUFFIX } from '../bucket/derived-keys.js';
 import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
-import { callHook, KnownOptions, warn } from '../known-options.js';
+import { callHook, emitErrorWarning, KnownOptions, warn } from '../known-options.js';
 import { linkSignals, sleepOn } from '../signals.js';
 import { CronTimes } from './cron-times.js';
 import { LastRun, type RunRecord } from './last-run.js';
@@ -42,12 +42,6 @@ const OPTIONS = new KnownOptions<ScheduleOptions>('a job', {
   maxDelayMs: true,
   onError: true,
 });
-
-function emitAsWarning(error: unknown): void {
-  const runtime: { readonly process?: Partial<NodeJS.Process> } = globalThis;
-  if (runtime.process?.emitWarning === undefined) console.warn(error);
-  else runtime.process.emitWarning(asError(error));
-}
 
 /** Warns of a lock that a job could share: inside that job, waiting for it would never end. */
 export function warnOfJobLock(name: Bytes): void {
@@ -241,6 +235,6 @@ export class Schedule implements ScheduledJob {
   }
 
   #report(error: unknown): void {
-    callHook(() => (this.#options.onError ?? emitAsWarning)(error), emitAsWarning);
+    callHook(() => (this.#options.onError ?? emitErrorWarning)(error), emitErrorWarning);
   }
 }
