@@ -555,8 +555,13 @@ export class QuoinError extends Error {
   declare readonly key?: string | Uint8Array;
   /** The stored text, if a JSON handle could not read it. The error is then an `InvalidValueError`. */
   declare readonly raw?: string;
-  /** The unique index, or `primary key`, if a CONDITION_FAILED means that another row of a table has the same value. */
-  declare readonly duplicate?: { readonly table: string; readonly index: string };
+  /**
+   * Set if a CONDITION_FAILED means that another row of a table has the same value in a unique index or in its `primary key`, or that
+   * another job of a queue has the same id.
+   */
+  declare readonly duplicate?:
+    | { readonly table: string; readonly index: string; readonly queue?: undefined; readonly id?: undefined }
+    | { readonly queue: string; readonly id: string; readonly table?: undefined; readonly index?: undefined };
   /** What a schema has found wrong with a value. It may contain the value, so it is not enumerable, and stays out of logs. */
   declare readonly issues?: readonly SchemaIssue[];
   constructor(
