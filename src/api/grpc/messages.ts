@@ -115,6 +115,8 @@ export interface ChangeMessage {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly version: number;
+  readonly position: string;
+  readonly endsCommit: boolean;
 }
 
 export interface WatchReply {

@@ -11,11 +11,19 @@ import { sendWhenItFits } from './replies.js';
 
 const NOTHING = Buffer.alloc(0);
 /** `CHANGE_TYPE_RESET` has the enum value after those of `CHANGE_TYPES`. */
-const RESET: ChangeMessage = { type: CHANGE_TYPES.length, key: NOTHING, value: NOTHING, version: 0 };
+const RESET = { type: CHANGE_TYPES.length, key: NOTHING, value: NOTHING, version: 0 };
 
-function toChangeMessages({ kind, changes }: WatchEvent): readonly ChangeMessage[] {
-  if (kind === 'reset') return [RESET];
-  return changes.map(({ type, ...change }) => ({ ...change, type: CHANGE_TYPES.indexOf(type) }));
+function toChangeMessages(
+  { kind, changes }: WatchEvent,
+  positions: readonly string[],
+): readonly ChangeMessage[] {
+  if (kind === 'reset') return [{ ...RESET, position: positions[0]!, endsCommit: true }];
+  return changes.map(({ type, ...change }, at) => ({
+    ...change,
+    type: CHANGE_TYPES.indexOf(type),
+    position: positions[at]!,
+    endsCommit: at === changes.length - 1,
+  }));
 }
 
 /** Resolves when the client has ended the call. */
@@ -35,7 +43,7 @@ export async function streamWatch(
     while (!stream.isClosed) {
       const events = await stream.next(LIMITS.watchProgressMs);
       const replies = events.map((event) => ({
-        changes: toChangeMessages(event),
+        changes: toChangeMessages(event, stream.formatChangePositions(event)),
         position: stream.formatPosition(event),
       }));
       const { position } = stream;

@@ -1,8 +1,11 @@
 /** Promise-based watch streams, shared by all client protocols. */
 import { QuoinError } from '../../base/errors.js';
+import { InterruptedCommit, listChangePositions } from '../../base/watch/inner-positions.js';
+import { SNAPSHOT_POSITION } from '../../base/watch/position-text.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import type { NodeServer } from '../../node/types.js';
 import type { MapBarrier } from '../../services/pubsub/map-barrier.js';
+import type { WatchPosition } from '../../services/watch/position.js';
 import type { Watch, WatchEvent } from '../../services/watch/watch.js';
 import type { RequiredRight } from '../auth/access-control.js';
 import type { RightsGuard } from '../auth/rights-guard.js';
@@ -20,12 +23,29 @@ export function listWatchNeeds({ bucket, prefix }: WatchedKeys): readonly Requir
   return ['scan', 'get'].map((right) => ({ right, bucket: bucket.name, prefix }));
 }
 
+/** The rest of a commit inside which a watch has resumed. */
+interface ResumedEvent extends WatchEvent {
+  readonly changePositions: readonly string[];
+}
+
+/** A commit with several changes, and the position of the event before it. */
+interface CompoundEvent extends WatchEvent {
+  readonly previous: WatchPosition;
+}
+
 export class EventStream {
   readonly clock: WaitClock;
-  readonly #watch: Watch;
+  readonly #open: (after: string | undefined) => Watch;
   readonly #guard: RightsGuard | undefined;
   readonly #mapBarrier: MapBarrier | undefined;
   readonly #stopGuarding: (() => void) | undefined;
+  #watch: Watch;
+  /** Set until the commit inside which the watch resumes has come again. */
+  #interrupted: InterruptedCommit | undefined;
+  /** The position of a watch that resumes inside a commit, until it has delivered an event. */
+  #resumedAt: string | undefined;
+  #previous: WatchPosition | undefined;
+  #wantsSync = false;
   #wake: () => void = () => {};
   #isClosed = false;
 
@@ -37,7 +57,14 @@ export class EventStream {
     clock = REAL_WAIT_CLOCK,
   ) {
     this.clock = clock;
-    this.#watch = node.data.watch(bucket, prefix, after, () => this.#wake());
+    this.#open = (position) => node.data.watch(bucket, prefix, position, () => this.#wake());
+    this.#interrupted = InterruptedCommit.parse(after);
+    this.#watch = this.#open(this.#interrupted?.before ?? after);
+    if (this.#interrupted !== undefined) {
+      this.#resumedAt = after;
+      // The sync wakes the stream even if the commit does not come.
+      this.#watch.startSync();
+    }
     this.#guard = guard;
     this.#mapBarrier = guard && node.data.channels.mapBarrier;
     this.#stopGuarding = guard?.onRevoked(() => this.#wake());
@@ -68,7 +95,37 @@ export class EventStream {
   #take(): readonly WatchEvent[] {
     if (this.#isClosed) return [];
     this.#guard?.check();
-    return this.#watch.take();
+    const events = this.#watch.take();
+    if (this.#interrupted !== undefined) return this.#takeRest(this.#interrupted, events);
+    if (events.length > 0) this.#resumedAt = undefined;
+    return events.map((event): WatchEvent | CompoundEvent => {
+      const previous = this.#previous ?? event.position;
+      this.#previous = event.position;
+      return event.changes.length < 2 ? event : { ...event, previous };
+    });
+  }
+
+  /** Drops all other events, because they come again after the end of the commit. */
+  #takeRest(commit: InterruptedCommit, events: readonly WatchEvent[]): readonly ResumedEvent[] {
+    const found = events.find(({ kind, changes }) => kind === 'reset' || commit.consistsOf(changes));
+    if (found?.kind === 'changes') {
+      const { before, end, endText, delivered } = commit;
+      const changePositions = listChangePositions(found.changes, before, endText).slice(delivered);
+      this.#resumeAt(endText);
+      return [{ kind: 'changes', changes: found.changes.slice(delivered), position: end, changePositions }];
+    }
+    const reached = this.#watch.position ?? events.at(-1)?.position;
+    const isPassed = reached !== undefined && commit.isPassedAt(this.#watch.formatPosition(reached));
+    if (found !== undefined || isPassed) this.#resumeAt(SNAPSHOT_POSITION);
+    return [];
+  }
+
+  #resumeAt(after: string): void {
+    this.#watch.close();
+    this.#watch = this.#open(after);
+    this.#interrupted = undefined;
+    this.#resumedAt = after;
+    if (this.#wantsSync) this.#watch.startSync();
   }
 
   get isClosed(): boolean {
@@ -77,6 +134,7 @@ export class EventStream {
 
   /** The encoded position after all events taken so far, or undefined if the watch has not begun. */
   get position(): string | undefined {
+    if (this.#resumedAt !== undefined) return this.#resumedAt;
     const { position } = this.#watch;
     return position === undefined ? undefined : this.#watch.formatPosition(position);
   }
@@ -87,6 +145,7 @@ export class EventStream {
   }
 
   startSync(): void {
+    this.#wantsSync = true;
     this.#watch.startSync();
   }
 
@@ -96,6 +155,14 @@ export class EventStream {
 
   formatPosition({ position }: WatchEvent): string {
     return this.#watch.formatPosition(position);
+  }
+
+  /** Returns the position after each change of an event that this stream has returned. */
+  formatChangePositions(event: WatchEvent | CompoundEvent | ResumedEvent): readonly string[] {
+    if ('changePositions' in event) return event.changePositions;
+    const end = this.formatPosition(event);
+    if (!('previous' in event)) return [end];
+    return listChangePositions(event.changes, this.#watch.formatPosition(event.previous), end);
   }
 
   close(): void {

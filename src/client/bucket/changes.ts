@@ -1,8 +1,15 @@
 /**
  * The iterator over the changes of a bucket. It sends one request after another, each to any node, and resumes after the last
- * change that it received.
+ * change that it received. A response has whole commits. The positions inside them are computed and resumed here
+ * (`base/watch/inner-positions.ts`), so they are exact with nodes of any release.
  */
 import { QuoinError } from '../../base/errors.js';
+import {
+  type CommittedChange,
+  InterruptedCommit,
+  listChangePositions,
+} from '../../base/watch/inner-positions.js';
+import { SNAPSHOT_POSITION } from '../../base/watch/position-text.js';
 import { onAbort, sleepOn } from '../signals.js';
 import type { ApplicationRuntime } from '../timers.js';
 import type { CallOptions } from './inputs.js';
@@ -14,7 +21,7 @@ export interface WatchOptions extends CallOptions {
   readonly after?: string;
 }
 
-/** What has happened to a key. Changes of one transaction follow each other, with the same position. */
+/** What has happened to a key. The changes of one transaction follow each other. */
 export interface Change {
   /**
    * `put` or `delete`; `expire` if the key's time to live ran out; `evict` if it was removed to free space or was idle for too
@@ -28,9 +35,14 @@ export interface Change {
   readonly value: Buffer | undefined;
   /** The version of the key, or 0 for `reset`. */
   readonly version: number;
-  /** Pass this as `after` to resume a watch after this change and the others of its transaction. */
+  /** Pass this as `after` to resume a watch with the next change, also inside a transaction. */
   readonly position: string;
+  /** Whether this is the last change that the watch delivers of its transaction. It is true for `reset`. */
+  readonly endsCommit: boolean;
 }
+
+/** Unless a node says where a commit ends, its changes have the same position. */
+export type ReceivedChange = Omit<Change, 'endsCommit'> & { readonly endsCommit?: boolean };
 
 /** An iteration that continues until the consumer ends the loop. If its signal is aborted, it rejects with the signal's reason. */
 export interface Changes<Item = Change> extends AsyncIterableIterator<Item>, Disposable, AsyncDisposable {
@@ -45,7 +57,7 @@ export interface Changes<Item = Change> extends AsyncIterableIterator<Item>, Dis
 
 /** One response of a watch. */
 export interface ChangesPage {
-  readonly changes: readonly Change[];
+  readonly changes: readonly ReceivedChange[];
   readonly position: string;
 }
 
@@ -62,8 +74,30 @@ export function createChange(
   value: Buffer | undefined,
   version: number,
   position: string,
-): Change {
+): ReceivedChange {
   return { type: type as Change['type'], key: key.toString('utf8'), keyBytes: key, value, version, position };
+}
+
+function* groupByCommit(changes: readonly ReceivedChange[]): Generator<readonly ReceivedChange[]> {
+  let first = 0;
+  for (const [at, { endsCommit, position }] of changes.entries()) {
+    if (!(endsCommit ?? changes[at + 1]?.position !== position)) continue;
+    yield changes.slice(first, at + 1);
+    first = at + 1;
+  }
+}
+
+function toCommittedChanges(commit: readonly ReceivedChange[]): CommittedChange[] {
+  return commit.map(({ keyBytes, version }) => ({ key: keyBytes, version }));
+}
+
+function addPositions(commit: readonly ReceivedChange[], previous: string, end: string): Change[] {
+  const positions = listChangePositions(toCommittedChanges(commit), previous, end);
+  return commit.map((change, at) => ({
+    ...change,
+    position: positions[at]!,
+    endsCommit: at === commit.length - 1,
+  }));
 }
 
 export class ChangeIterator implements Changes {
@@ -74,6 +108,8 @@ export class ChangeIterator implements Changes {
   readonly #signal: AbortSignal | undefined;
   readonly #forgetSignal: (() => void) | undefined;
   #position: string | undefined;
+  /** Set until the commit inside which the watch resumes has come again. */
+  #interrupted: InterruptedCommit | undefined;
   #changes: readonly Change[] = [];
   #next = 0;
   /** Serializes calls of `next`. */
@@ -90,7 +126,8 @@ export class ChangeIterator implements Changes {
     this.#signal = signal;
     this.#forgetSignal = signal && onAbort(signal, () => this.#end());
     if (signal?.aborted === true) this.#end();
-    this.#position = after;
+    this.#interrupted = InterruptedCommit.parse(after);
+    this.#position = this.#interrupted?.before ?? after;
     this.begun = after === undefined || signal?.aborted === true ? this.#fetchChanges() : Promise.resolve();
     this.#lastNext = this.begun.catch((error: unknown) => {
       // A loop that is ended before its watch has begun ends like any other.
@@ -104,10 +141,8 @@ export class ChangeIterator implements Changes {
     return this.begun;
   }
 
-  /** Whether the next change has the position of the last one. A response never ends between two such changes. */
-  get hasMoreAtPosition(): boolean {
-    const next = this.#changes[this.#next];
-    return next !== undefined && next.position === this.#changes[this.#next - 1]?.position;
+  get isEnded(): boolean {
+    return this.#ending.signal.aborted;
   }
 
   [Symbol.dispose](): void {
@@ -157,9 +192,35 @@ export class ChangeIterator implements Changes {
   async #fetchChanges(): Promise<void> {
     this.#signal?.throwIfAborted();
     const reading = this.#read(this.#position, this.#ending.signal);
-    const { changes, position } = await reading.finally(() => this.#signal?.throwIfAborted());
-    this.#changes = changes;
+    const page = await reading.finally(() => this.#signal?.throwIfAborted());
+    this.#changes =
+      this.#interrupted === undefined ? this.#takeAll(page) : this.#takeRest(this.#interrupted, page);
     this.#next = 0;
+  }
+
+  #takeAll({ changes, position }: ChangesPage): Change[] {
+    let previous = this.#position ?? SNAPSHOT_POSITION;
     this.#position = position;
+    return [...groupByCommit(changes)].flatMap((commit) => {
+      const from = previous;
+      previous = commit.at(-1)!.position;
+      return addPositions(commit, from, previous);
+    });
+  }
+
+  /** Drops all other changes, because they come again after the end of the commit. */
+  #takeRest(interrupted: InterruptedCommit, { changes, position }: ChangesPage): Change[] {
+    const { before, endText, delivered } = interrupted;
+    const found = [...groupByCommit(changes)].find(
+      (commit) => commit[0]!.type === 'reset' || interrupted.consistsOf(toCommittedChanges(commit)),
+    );
+    if (found === undefined && !interrupted.isPassedAt(position)) {
+      this.#position = position;
+      return [];
+    }
+    const isLost = found === undefined || found[0]!.type === 'reset';
+    this.#interrupted = undefined;
+    this.#position = isLost ? SNAPSHOT_POSITION : endText;
+    return isLost ? [] : addPositions(found, before, endText).slice(delivered);
   }
 }

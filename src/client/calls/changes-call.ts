@@ -1,6 +1,6 @@
 /** Requests the changes of a bucket after a position. A watch sends one such request after another. */
 
-import { type Change, type ChangesPage, createChange } from '../bucket/changes.js';
+import { type ChangesPage, createChange, type ReceivedChange } from '../bucket/changes.js';
 import { parseJsonObject } from '../transport/http-errors.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 import { HttpApiCall, unexpectedResponse } from './call.js';
@@ -40,14 +40,15 @@ export class ChangesCall extends HttpApiCall<ChangesPage> {
   }
 }
 
-function parseChange(json: unknown): Change {
-  const { type, key, value, version, position } = json as Readonly<Record<string, unknown>>;
+function parseChange(json: unknown): ReceivedChange {
+  const { type, key, value, version, position, endsCommit } = json as Readonly<Record<string, unknown>>;
   if (typeof type !== 'string' || typeof position !== 'string') throw unexpectedResponse('an unknown change');
-  return createChange(
+  const change = createChange(
     type,
     key === undefined ? undefined : decodeJsonBytes(key),
     value === undefined ? undefined : decodeJsonBytes(value),
     Number(version ?? 0),
     position,
   );
+  return typeof endsCommit === 'boolean' ? { ...change, endsCommit } : change;
 }

@@ -35,7 +35,7 @@ export class InvalidValues {
     return reportInvalid(error, this.#onInvalid);
   }
 
-  throwIfAny(details?: Pick<InvalidValueError, 'entries'>): void {
+  throwIfAny(details?: Pick<InvalidValueError, 'entries' | 'position'>): void {
     const first = this.#errors.shift();
     if (first !== undefined) throw Object.assign(first, { others: this.#errors.splice(0) }, details);
   }

@@ -26,7 +26,8 @@ import { hasErrorCode } from '../bucket/key-errors.js';
 import { toCheckedArray, toCheckedPairs } from '../collections/command-arguments.js';
 import { pauseAfter } from '../collections/waiting.js';
 import type { JsonTransaction } from '../transactions/types.js';
-import { decodePages, InvalidValues, reportInvalid } from './invalid-values.js';
+import { decodePages, reportInvalid } from './invalid-values.js';
+import { JsonChangeIterator } from './json-changes.js';
 import { createJsonFormat, type JsonFormat } from './json-format.js';
 import type { JsonOptions } from './options.js';
 import type { StandardSchema } from './standard-schema.js';
@@ -153,46 +154,10 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
   }
 
   watch(options?: WatchOptions): Changes<JsonChange<Output>> {
-    const changes = this.bucket.watch(options);
     const skipped = new Set<string>();
-    const invalid = new InvalidValues(this.#format.onInvalid);
-    const take = async (): Promise<IteratorResult<JsonChange<Output>, undefined>> => {
-      for (;;) {
-        // A resumed watch skips all changes of the error's position, so the valid ones among them come first.
-        if (!changes.hasMoreAtPosition) invalid.throwIfAny();
-        const next = await changes.next();
-        if (next.done === true) return { done: true, value: undefined };
-        const { type, value, ...change } = next.value;
-        if (await this.#skips(next.value, skipped, options?.signal)) continue;
-        if (type !== 'put') return { value: { ...change, type, value: undefined }, done: false };
-        try {
-          const parsed = await this.#format.decode(change.key, value!, { position: change.position });
-          return { value: { ...change, type, value: parsed }, done: false };
-        } catch (error) {
-          await invalid.add(error);
-        }
-      }
-    };
-    // A schema may be asynchronous, so concurrent calls of `next` wait for each other.
-    let previous: Promise<unknown> = Promise.resolve();
-    const decoded: Changes<JsonChange<Output>> = {
-      ready: () => changes.ready(),
-      begun: changes.ready(),
-      next: () => {
-        const result = previous.then(take);
-        previous = result.catch(() => undefined);
-        return result;
-      },
-      return: async () => {
-        await changes.return();
-        invalid.throwIfAny();
-        return { done: true, value: undefined };
-      },
-      [Symbol.dispose]: () => changes[Symbol.dispose](),
-      [Symbol.asyncDispose]: () => changes[Symbol.asyncDispose](),
-      [Symbol.asyncIterator]: () => decoded,
-    };
-    return decoded;
+    return new JsonChangeIterator(this.bucket.watch(options), this.#format, (change) =>
+      this.#skips(change, skipped, options?.signal),
+    );
   }
 
   /** Returns whether a change concerns something other than a value. `skipped` has the keys whose latest `put` did. */

@@ -117,7 +117,10 @@ export type RowFields<Input> = { readonly [Name in keyof Input]?: Input[Name] | 
 /** `key` is the primary key: a value, or a tuple if it has several fields. A date is ISO text there, and a `reset` has no key. */
 export type RowChange<Row> = {
   readonly key: KeyPart | readonly KeyPart[] | undefined;
+  /** Pass this as `after` to resume a watch with the next change, also inside a transaction. */
   readonly position: string;
+  /** Whether this is the last change that the watch delivers of its transaction. */
+  readonly endsCommit: boolean;
 } & (
   | { readonly type: 'put'; readonly value: Row }
   | { readonly type: 'delete' | 'expire' | 'evict' | 'reset'; readonly value: undefined }

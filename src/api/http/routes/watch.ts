@@ -5,6 +5,7 @@
 import { Readable } from 'node:stream';
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { SHARED_PORT_HEADER } from '../../../base/network/shared-port.js';
 import { parseDurationMs } from '../../../config/index.js';
 import type { WatchEvent } from '../../../services/watch/watch.js';
 import { requireBucket } from '../../operations/gateway.js';
@@ -56,6 +57,7 @@ interface ChangeJson {
   readonly value?: DeferredValue;
   readonly version?: number;
   readonly position: string;
+  readonly endsCommit: boolean;
 }
 
 /** JSON needs up to this many bytes for one byte of text. */
@@ -73,24 +75,37 @@ function toJsonValue(value: Buffer): DeferredValue {
   return sizeBytes <= LIMITS.maxRequestBytes ? deferValue(value) : new LongValue(value, false);
 }
 
-/** The changes of one event. Changes of one transaction have the same position. */
-function jsonChanges({ kind, changes }: WatchEvent, position: string): readonly ChangeJson[] {
-  if (kind === 'reset') return [{ type: 'reset', position }];
-  return changes.map(({ type, key, value, version }) => ({
+function jsonChanges({ kind, changes }: WatchEvent, positions: readonly string[]): readonly ChangeJson[] {
+  if (kind === 'reset') return [{ type: 'reset', position: positions[0]!, endsCommit: true }];
+  return changes.map(({ type, key, value, version }, at) => ({
     type,
     key: bytesToJson(key),
     ...(type === 'put' ? { value: toJsonValue(value) } : {}),
     version,
-    position,
+    position: positions[at]!,
+    endsCommit: at === changes.length - 1,
   }));
+}
+
+/**
+ * Quoin's own client gets the end of the commit for each change. It computes the positions inside a commit itself, and before 0.10 it
+ * recognizes a commit by equal positions. Other programs that use a Redis port name their user agent.
+ */
+function listPolledPositions(
+  stream: EventStream,
+  event: WatchEvent,
+  { request }: RouteContext,
+): readonly string[] {
+  const isOwnClient = SHARED_PORT_HEADER in request.headers && !('user-agent' in request.headers);
+  if (!isOwnClient || event.changes.length < 2) return stream.formatChangePositions(event);
+  return Array<string>(event.changes.length).fill(stream.formatPosition(event));
 }
 
 /** One event for each transaction, with a line of data for each of its changes. */
 function* encodeEvents(stream: EventStream, events: readonly WatchEvent[]): Generator<string> {
   for (const event of events) {
-    const position = stream.formatPosition(event);
-    yield `id: ${position}\n`;
-    for (const change of jsonChanges(event, position)) {
+    yield `id: ${stream.formatPosition(event)}\n`;
+    for (const change of jsonChanges(event, stream.formatChangePositions(event))) {
       yield 'data: ';
       yield* encodeJsonParts(change);
       yield '\n';
@@ -160,7 +175,7 @@ export const watchKeys: HttpRoute = {
     if (waitMs !== undefined) {
       const { events, position } = await pollEvents(stream, waitMs, watched.after === undefined);
       return streamIfLong(reply, {
-        changes: events.flatMap((event) => jsonChanges(event, stream.formatPosition(event))),
+        changes: events.flatMap((event) => jsonChanges(event, listPolledPositions(stream, event, call))),
         position,
       });
     }

@@ -11,10 +11,10 @@ interface WatchOptions extends ConnectionOptions, KeyOptions {
   readonly json?: boolean;
 }
 
-function formatChangeJson({ type, keyBytes, value, version, position }: Change): string {
-  if (type === 'reset') return JSON.stringify({ type, position });
+function formatChangeJson({ type, keyBytes, value, version, position, endsCommit }: Change): string {
+  if (type === 'reset') return JSON.stringify({ type, position, endsCommit });
   const changed = value === undefined ? {} : { value: jsonValue(value) };
-  return JSON.stringify({ type, key: jsonValue(keyBytes), ...changed, version, position });
+  return JSON.stringify({ type, key: jsonValue(keyBytes), ...changed, version, position, endsCommit });
 }
 
 function formatChangeLine({ type, keyBytes, value }: Change, options: KeyOptions): Buffer {
