@@ -1,4 +1,4 @@
-/** The tables and queues of a small application, for tests of the tools. Only methods that 0.6 has are used. */
+/** The tables and queues of a small application, for tests of the tools. Only methods that the last release has are used. */
 import { z } from 'zod';
 import type { Bucket } from '../../../src/client/index.js';
 

@@ -1,5 +1,5 @@
 /**
- * A model of deploys. Each seed draws a schema and changes it twice, while old and new code write, also through the client of 0.6.
+ * A model of deploys. Each seed draws a schema and changes it twice, while old and new code write, also through the last release's client.
  * Untouched fields read as before for old and new code, and each index agrees with the rows, rejects, or has warned.
  */
 import { isDeepStrictEqual } from 'node:util';
@@ -68,7 +68,7 @@ function drawProgram(draw: Draw, name: string, hasVersion: boolean) {
   const fields = ['a', 'b', 'c'].map((field, at) => ({ field, since: draw([0, at]), ...drawField(draw, 3) }));
   const [lowerSince, teamSince, indexSince] = [draw([1, 2]), draw([1, 2]), draw(DEPLOYS)];
   const [usesUpgrade, isLoose] = [draw([true, false]), draw([true, false, false])];
-  const declare = (bucket: Bucket, deploy: number, isReleased: boolean) => {
+  const declare = (bucket: Bucket, deploy: number) => {
     const known = fields.filter(({ since }) => since <= deploy);
     const shape = {
       id: z.number(),
@@ -88,7 +88,7 @@ function drawProgram(draw: Draw, name: string, hasVersion: boolean) {
       unique: { byEmail: ['email'] },
       indexes,
       ...(upgrades && { upgrade: (stored) => ({ team: 'red', ...stored }) }),
-      ...(hasVersion && !isReleased && { version: deploy }),
+      ...(hasVersion && { version: deploy }),
     });
     const drawRow = (id: number): Row => ({
       id,
@@ -98,7 +98,7 @@ function drawProgram(draw: Draw, name: string, hasVersion: boolean) {
       ...Object.fromEntries(known.map((one) => [one.field, one.drawInput()])),
     });
     const ignored = isLoose ? [] : fields.filter(({ since }) => since > deploy).map(({ field }) => field);
-    return { table, schema, drawRow, ignored, isReleased, hasTeamIndex: deploy >= indexSince };
+    return { table, schema, drawRow, ignored, hasTeamIndex: deploy >= indexSince };
   };
   return declare;
 }
@@ -128,18 +128,15 @@ async function areIndexesTrue({ table, hasTeamIndex }: Code): Promise<boolean> {
 async function writeAndCheck(draw: Draw, code: Code, newest: Code): Promise<void> {
   const id = draw(IDS);
   const [given, before, own] = [code.drawRow(id), await newest.table.get(id), await code.table.get(id)];
-  // The `update` of 0.6 is right only if its callback returns input.
-  const step = draw(code.isReleased ? ['set', 'replace', 'delete'] : ['set', 'update', 'mutate', 'reverse']);
+  const step = draw(['set', 'delete', 'update', 'mutate', 'reverse']);
   if (step === 'delete') {
     await code.table.delete(id);
-  } else if (before === undefined || step === 'set' || step === 'replace') {
-    await (before !== undefined && step === 'replace'
-      ? code.table.update(id, () => given)
-      : code.table.set(given));
+  } else if (before === undefined || step === 'set') {
+    await code.table.set(given);
     expect(await code.table.get(id)).toEqual(code.schema.parse(given));
     const after = await newest.table.get(id);
     if (before !== undefined) for (const field of code.ignored) expect(after?.[field]).toEqual(before[field]);
-    if (!code.isReleased && own?.state === 'active' && given.state === 'erased') {
+    if (own?.state === 'active' && given.state === 'erased') {
       const raw = bucket.table(code.table.name, z.looseObject({ id: z.number() }), { key: ['id'] });
       expect(await raw.get(id)).not.toHaveProperty('phone');
     }
@@ -185,7 +182,7 @@ test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
     };
     let running: Code[] = [];
     for (const deploy of DEPLOYS) {
-      const code = declare(bucket, deploy, false);
+      const code = declare(bucket, deploy);
       const { table } = code;
       const deleteDuplicates = async (): Promise<void> => {
         const emails = (await listRows(table.entries())).map(({ email }) => email);
@@ -202,8 +199,8 @@ test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
       await table.prepare();
       expect(await listRows(table.entries())).toEqual(rows);
       if (hasVersion) expect(await areIndexesTrue(code)).toBe(true);
-      running.push(code, declare(released!.bucket(bucket.name), deploy, true));
-      // This makes the client of 0.6 write the catalog, which must keep its version.
+      running.push(code, declare(released!.bucket(bucket.name), deploy));
+      // This makes the released client write the catalog, which must keep its version.
       await running.at(-1)!.table.dropIndex('none');
       for (let step = 0; step < 20; step++) {
         const writer = draw([running[0]!, ...running]);

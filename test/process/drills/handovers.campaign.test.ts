@@ -1,5 +1,6 @@
 /** All changes of the master, on fast and slow disks. This varies `handovers.heavy.test.ts`. */
 import { describe, expect, test } from 'vitest';
+import { LAST_RELEASE } from '../../../bench/support/releases.js';
 import { HandoverDrill } from '../../support/drills/handovers.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -19,20 +20,11 @@ describe.each([1, 50])('with syncs of %i ms', (syncMs) => {
     await drill.expectNoHarm('the removal');
   });
 
-  test('an upgrade from 0.8 that ends with the master harms no client', async () => {
-    const drill = await HandoverDrill.open(syncMs, '0.8.0');
-    await drill.restart(...(await drill.listNodes()).reverse());
+  test.each(['begins', 'ends'])('an upgrade that %s with the master harms no client', async (order) => {
+    const drill = await HandoverDrill.open(syncMs, LAST_RELEASE);
+    const nodes = await drill.listNodes();
+    await drill.restart(...(order === 'begins' ? nodes : nodes.toReversed()));
     await drill.expectNoHarm('the upgrade');
-  });
-
-  test('after an upgrade from 0.8 that begins with the master, quoin/client and ioredis 6.2 still work', async () => {
-    const drill = await HandoverDrill.open(syncMs, '0.8.0');
-    await drill.restart(...(await drill.listNodes()));
-    const { harm } = await drill.check();
-    // The Sentinels of 0.8 announce at once, which can repeat writes and end older versions of ioredis.
-    expect(harm.filter((line) => /^undone|^(repeated|failed): quoin|^ended: ioredis$/.test(line))).toEqual(
-      [],
-    );
   });
 
   test('all clients leave a master that is killed or hangs, and its return harms none', async () => {

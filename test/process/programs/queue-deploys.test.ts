@@ -232,7 +232,7 @@ describe('a model of rolling deploys', () => {
     fc.array(rounds, { minLength: 3, maxLength: 6 }),
   ] as const;
 
-  test('each job commits once with its value, and only an outdated 0.6 worker makes one dead', async () => {
+  test('each job commits once with its value, and only an outdated worker that does not wait makes one dead', async () => {
     const property = fc.property(...deploys, async (kinds, plan) => {
       await store.reset();
       const openQueue = (

@@ -41,7 +41,8 @@ beforeAll(async () => {
   tarball = await packPackage(sources);
   project = newProject();
   const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Manifest;
-  await runIn(project, 'npm', ...INSTALL, tarball, `@types/node@${devDependencies['@types/node']}`);
+  const packages = ['@types/node', 'zod'].map((name) => `${name}@${devDependencies[name]}`);
+  await runIn(project, 'npm', ...INSTALL, tarball, ...packages);
 }, INSTALL_TIMEOUT_MS);
 afterAll(cleanUp);
 
@@ -54,7 +55,7 @@ void createTestStore().then(async (testStore: TestStore) => {
     await bucket.list('list').push('a');
     console.log(await bucket.get('list').catch((error: unknown) => error instanceof QuoinError));
   }
-  await Promise.all([store.close(), testStore.stop()]);
+  await Promise.all([store.close(), testStore.close()]);
 });
 `;
 
@@ -64,10 +65,10 @@ const runNode = (...args: string[]): Promise<string> => runIn(project, process.e
 const runTool = (directory: string, name: string, ...args: string[]): Promise<string> =>
   runIn(directory, join(directory, 'node_modules/.bin', name), ...args);
 
-test('the installed package works with strict TypeScript, with CommonJS alone, and with a program written for 0.2', async () => {
+test('the installed package works with strict TypeScript, with CommonJS alone, and with a program written for 0.9', async () => {
   writeFileSync(join(project, 'example.mts'), embeddedExample());
   writeFileSync(join(project, 'required.cts'), COMMONJS_PROGRAM);
-  cpSync(join(ROOT, 'test/process/fixtures/program-0.2.mts'), join(project, 'released.mts'));
+  cpSync(join(ROOT, 'test/process/fixtures/program-0.9.mts'), join(project, 'released.mts'));
   const compiler = [
     join(ROOT, 'node_modules/typescript-native/bin/tsc'),
     '--singleThreaded',

@@ -4,7 +4,7 @@
  *
  * The earlier release is a package in `fixtures` (`scripts/release-fixture.mjs`). Nodes n1 and n2 are servers, and n3 is inside an
  * application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops. Queues work at one node.
- * The campaign adds queues behind HAProxy and Sentinel, more load, the shipped election timers, and an update that raises the level.
+ * The campaign adds queues behind HAProxy and Sentinel, more load, and the shipped election timers.
  */
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import * as Client from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
 import { STRUCTURES } from '../../support/drills/structures.js';
-import { IS_CAMPAIGN, variants } from '../../support/effort.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import {
   ELECTION_TIMEOUT_MS,
   Fleet,
@@ -50,11 +50,8 @@ const BUCKETS = [
   { name: 'quorum', replication: 'quorum' },
   { name: 'spread', replication: 'raft', keys: 'spread' },
 ];
-/** Each release is listed with its highest level. The second is the latest one whose cluster has a level to raise. */
-const EARLIER_RELEASES = [
-  [LAST_RELEASE, 5],
-  ['0.6.0', 4],
-] as const;
+/** The highest level of the last release. */
+const EARLIER_LEVEL: number = 5;
 /** The files in `deploy/` have this setting. */
 const KEEP_LEVEL = ['--set', 'cluster.raiseLevelAfter=24h'];
 const EMBEDDED = 'n3';
@@ -74,7 +71,6 @@ let queues: SteadyQueues[];
 let redis: Redis;
 let checks: readonly FinalCheck[];
 let earlier: Release;
-let earlierLevel: number;
 let next: Release;
 let application: string;
 let applications: QuoinProcess[];
@@ -130,7 +126,7 @@ async function status(): Promise<{ readonly level: number; readonly versions: re
 
 /** Until it is released, a build has the version of the last release, and at most its highest level tells it apart. */
 function listVersions(...releases: readonly Release[]): string[] {
-  return releases.map((each) => `${each.version} up to ${each === next ? HIGHEST_LEVEL : earlierLevel}`);
+  return releases.map((each) => `${each.version} up to ${each === next ? HIGHEST_LEVEL : EARLIER_LEVEL}`);
 }
 
 /** Every file of a directory, with the time of its last change and a checksum. */
@@ -209,8 +205,8 @@ async function startStructures(client: ReturnType<typeof Client.connect>): Promi
   }
 }
 
-async function startEarlierCluster(version: typeof LAST_RELEASE, level: number): Promise<void> {
-  [earlierLevel, queues, applications] = [level, [], []];
+async function startEarlierCluster(): Promise<void> {
+  [queues, applications] = [[], []];
   fleet = await Fleet.prepare({
     hasElections: true,
     cluster: {
@@ -223,7 +219,7 @@ async function startEarlierCluster(version: typeof LAST_RELEASE, level: number):
     if (task.result?.state === 'fail') process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
     await fleet.stop();
   });
-  earlier = unpackRelease(version, join(fleet.directory, 'earlier'));
+  earlier = unpackRelease(LAST_RELEASE, join(fleet.directory, 'earlier'));
   next = readRelease(ROOT);
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
@@ -237,11 +233,8 @@ async function startEarlierCluster(version: typeof LAST_RELEASE, level: number):
   await startWorkloads();
   const [earlierClient, nextClient] = [connectClient(connect), connectClient(Client.connect)];
   await startStructures(earlierClient);
-  // At a lower level, the client of this release begins with its fallbacks, and leaves them when the level rises.
   if (IS_CAMPAIGN) await startStructures(nextClient);
-  // Tables of 0.6 have no versions.
-  if (version === LAST_RELEASE)
-    checks = [...checks, await useMixedClients(clients.loops, earlierClient.bucket(), nextClient.bucket())];
+  checks = [...checks, await useMixedClients(clients.loops, earlierClient.bucket(), nextClient.bucket())];
   await untilAllWork();
 }
 
@@ -273,7 +266,7 @@ async function updateOnTrial(): Promise<void> {
   await queuesAtNode.park('earlier');
   await install(next, 'n1', 'n3');
   expect(await status()).toEqual({
-    level: earlierLevel,
+    level: EARLIER_LEVEL,
     versions: listVersions(next, earlier, next),
   });
   expect(await pushInTransaction('mixed')).toEqual(['mixed']);
@@ -282,7 +275,7 @@ async function updateOnTrial(): Promise<void> {
   await bringBack('n2', next, ...KEEP_LEVEL);
   await queuesAtNode.park('next');
   await untilAllWork();
-  expect(await status()).toEqual({ level: earlierLevel, versions: listVersions(next, next, next) });
+  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: listVersions(next, next, next) });
 }
 
 /** The earlier release opens what the next one has written, also after a crash. */
@@ -291,7 +284,7 @@ async function killOneAndGoBack(): Promise<void> {
   await untilApplicationWorks();
   await bringBack('n1', earlier);
   await install(earlier, 'n3', 'n2');
-  expect(await status()).toEqual({ level: earlierLevel, versions: listVersions(earlier, earlier, earlier) });
+  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: listVersions(earlier, earlier, earlier) });
 }
 
 async function updateForGood(): Promise<void> {
@@ -303,7 +296,7 @@ async function updateForGood(): Promise<void> {
 
 async function raiseLevel(): Promise<void> {
   const { out } = await quoin(['cluster', 'raise-level', '--url', `http://${fleet.node('n1').http}`]);
-  expect(out).toBe(`the level has risen from ${earlierLevel} to ${HIGHEST_LEVEL}\n`);
+  expect(out).toBe(`the level has risen from ${EARLIER_LEVEL} to ${HIGHEST_LEVEL}\n`);
   await expect
     .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
     .toEqual({ level: HIGHEST_LEVEL, versions: listVersions(next, next, next) });
@@ -355,17 +348,14 @@ async function checkReplicas(): Promise<void> {
   await expect.poll(countStates, { timeout: TIMEOUT_MS, interval: 200 }).toBe(1);
 }
 
-test.each(variants(EARLIER_RELEASES))(
-  'a cluster of %s at level %i is upgraded, rolled back and upgraded again, without a failed call or a lost write',
-  async (version, level) => {
-    await startEarlierCluster(version, level);
-    const hasNewLevel = earlierLevel < HIGHEST_LEVEL;
-    await updateOnTrial();
-    await killOneAndGoBack();
-    await updateForGood();
-    if (hasNewLevel) await raiseLevel();
-    await checkClients();
-    await checkReplicas();
-    if (hasNewLevel) await tryEarlierRelease();
-  },
-);
+test('a cluster of the last release is upgraded, rolled back and upgraded again, without a failed call or a lost write', async () => {
+  await startEarlierCluster();
+  const hasNewLevel = EARLIER_LEVEL < HIGHEST_LEVEL;
+  await updateOnTrial();
+  await killOneAndGoBack();
+  await updateForGood();
+  if (hasNewLevel) await raiseLevel();
+  await checkClients();
+  await checkReplicas();
+  if (hasNewLevel) await tryEarlierRelease();
+});

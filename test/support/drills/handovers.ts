@@ -4,7 +4,7 @@ import { expect, onTestFinished } from 'vitest';
 import { QUOIN, ROOT } from '../../../bench/support/checkout.js';
 import { type RunningProcess, startProcess } from '../../../bench/support/processes.js';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
-import { unpackRelease } from '../../../bench/support/releases.js';
+import { type LAST_RELEASE, unpackRelease } from '../../../bench/support/releases.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { quoin } from '../../cli/memory-io.js';
 import { Fleet, TIMEOUT_MS } from '../processes/fleet.js';
@@ -28,7 +28,7 @@ export class HandoverDrill {
     this.#syncMs = syncMs;
   }
 
-  static async open(syncMs: number, release?: '0.8.0'): Promise<HandoverDrill> {
+  static async open(syncMs: number, release?: typeof LAST_RELEASE): Promise<HandoverDrill> {
     await installPackages();
     const fleet = await Fleet.prepare({ hasElections: true });
     const drill = new HandoverDrill(fleet, syncMs);

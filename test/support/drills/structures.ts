@@ -80,10 +80,7 @@ export const STRUCTURES: Readonly<Record<string, (context: StructureContext) => 
       if (round % 5 === 0) expect(await users.delete(id)).toBe(acknowledged.delete(id));
       const write = async (row: z.input<typeof User>): Promise<void> => {
         try {
-          // The client of 0.6 has no `insert`.
-          await (acknowledged.has(row.id) || !Reflect.has(users, 'insert')
-            ? users.set(row)
-            : users.insert(row));
+          await (acknowledged.has(row.id) ? users.set(row) : users.insert(row));
           acknowledged.set(row.id, User.parse(row));
         } catch (error) {
           if (!hasErrorCode(error, 'CONDITION_FAILED')) throw error;
