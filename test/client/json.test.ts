@@ -56,20 +56,18 @@ test.each<readonly [string, StandardSchema | undefined, unknown]>([
 test('defaults are stored, stripped fields are not, and a transform is applied once', async () => {
   const users = bucket.json(
     z.array(
-      z.object({ id: z.string().default(randomUUID), price: z.number().transform((euros) => euros * 100) }),
+      z.object({ id: z.string().default(randomUUID), tags: z.string().transform((text) => text.split(',')) }),
     ),
   );
-  await users.set('key', [{ price: 2, ...{ password: 'secret' } }]);
+  await users.set('key', [{ tags: 'a,b', ...{ password: 'secret' } }]);
   const [read] = (await users.get('key'))!;
-  expect([read?.price, await bucket.json().get('key')]).toEqual([200, [{ id: read?.id, price: 2 }]]);
+  expect([read?.tags, await bucket.json().get('key')]).toEqual([['a', 'b'], [{ id: read?.id, tags: 'a,b' }]]);
 });
 
-test('a schema may rename fields, and without a schema toJSON applies', async () => {
+test('a schema may rename fields', async () => {
   const renamed = bucket.json(z.object({ old: z.string() }).transform(async ({ old }) => ({ name: old })));
   await renamed.set('key', { old: 'Ada' });
   expect(await renamed.get('key')).toEqual({ name: 'Ada' });
-  await bucket.json().set('key', new Date(0));
-  expect(await bucket.json().get('key')).toBe('1970-01-01T00:00:00.000Z');
 });
 
 test('entries and watch skip collections, but not values or keys that only look internal', async () => {
@@ -128,16 +126,43 @@ test('a write is rejected if its codec would lose private fields', async () => {
 });
 
 test.each<readonly [string, unknown, unknown]>([
-  ['public fields', Object.assign(new Money(), { a: 1 }), { a: 1 }],
-  ['a type tag', Object.assign(new Money(), { a: 1, [Symbol.toStringTag]: 'Money' }), { a: 1 }],
-  ['toJSON', Object.assign(new Error('kept'), { toJSON: () => 'kept' }), 'kept'],
-  ['no state', new (class {})(), {}],
-  ['methods, and no field set', runInNewContext('new (class { isDark() { return this.dark } })'), {}],
-  ['no prototype', Object.create(null), {}],
-  ['another realm', runInNewContext('({ a: {}, b: [Object(1)], method() {} })'), { a: {}, b: [1] }],
-])('an object with %s is stored', async (_, value, stored) => {
-  await bucket.json().set('key', value);
+  ['a date', new Date(0), '1970-01-01T00:00:00.000Z'],
+  ['a buffer', Buffer.from('a'), { type: 'Buffer', data: [97] }],
+  ['an instance', Object.assign(new Money(), { a: 1 }), { a: 1 }],
+  ['toJSON', { toJSON: () => 'text' }, 'text'],
+  ['a method', { method() {} }, {}],
+  ['undefined in an array', [undefined], [null]],
+  ['a hole in an array', Object.assign([], { 1: 1 }), [null, 1]],
+])('without a schema, each write rejects %s, and the remedy stores its JSON', async (_, part, stored) => {
+  const refused = { code: 'WRONG_ARGUMENTS', remedy: expect.stringContaining('JSON.parse(JSON.stringify(') };
+  for (const value of [part, { nested: [{ part }] }])
+    for (const write of [
+      () => bucket.json().set('key', value),
+      () => bucket.json(undefined, { upgrade: (old) => old }).getOrSet('key', () => value),
+      () => bucket.json().transaction((tx) => tx.set('key', value)),
+      () => bucket.hash('key').json().set('field', value),
+      () => bucket.list('key').json().push(value),
+    ])
+      await expect(write()).rejects.toMatchObject(refused);
+  expect(await bucket.has('key')).toBe(false);
+  await bucket.json().set('key', JSON.parse(JSON.stringify(part)));
   expect(await bucket.json().get('key')).toEqual(stored);
+});
+
+test.each<readonly [string, unknown, unknown]>([
+  ['a field that is undefined', { a: undefined, b: null }, { b: null }],
+  ['no prototype', Object.assign(Object.create(null) as object, { a: 1 }), { a: 1 }],
+  ['another realm', runInNewContext('({ a: {}, b: [1] })'), { a: {}, b: [1] }],
+  ['a field named toJSON', { toJSON: 1 }, { toJSON: 1 }],
+])('without a schema, an object with %s is stored', async (_, value, stored) => {
+  await bucket.json().set('key', value);
+  expect(await bucket.json().get('key')).toStrictEqual(stored);
+});
+
+test('a schema takes an instance as its input', async () => {
+  const json = bucket.json(z.object({ cents: z.int(), at: z.coerce.date() }));
+  await json.set('key', Object.assign(new Money(), { at: new Date(5) }));
+  expect(await json.get('key')).toEqual({ cents: 5, at: new Date(5) });
 });
 
 describe('a stored value that fails its schema', () => {

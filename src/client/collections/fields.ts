@@ -2,7 +2,7 @@
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import type { ValueOrigin } from '../json/invalid-values.js';
-import { hasOnlyHiddenState } from '../json/values.js';
+import { isOpaque } from '../json/values.js';
 import type { ValueCodec } from './codecs.js';
 import type { CommandArg } from './collection-key.js';
 import { decodeListReply, decodePairsReply, decodeTextReply } from './command.js';
@@ -14,12 +14,7 @@ export type FieldsInput<Input> = Readonly<Record<string, Input>> | Pairs<Input>;
 
 /** A promise that lacks its `await` has no fields, and must not pass for an empty object. */
 function isObject<Input>(fields: FieldsInput<Input>): fields is Readonly<Record<string, Input>> {
-  return (
-    typeof fields === 'object' &&
-    fields !== null &&
-    !(Symbol.iterator in fields) &&
-    !hasOnlyHiddenState(fields)
-  );
+  return typeof fields === 'object' && fields !== null && !(Symbol.iterator in fields) && !isOpaque(fields);
 }
 
 export function toFieldArgs<Input>(

@@ -1,19 +1,44 @@
 /**
- * Warns when a transform hides what is stored, as a hash or a mask does. The input of a schema must be stored all the same: other
- * schemas may read it, and each reader would hash a stored hash again.
+ * Keeps a value out of the store if a transform hides it from reads, as a hash or a mask does. The store keeps a schema's input,
+ * which would be the clear text. Where the output reads back as itself, as a mask's does, that is stored instead. Any other hidden
+ * value is a *secret*, unless it is evidently a quantity or one of a few names, and its write is refused.
  *
- * A value counts as shown if a read has its words or digits, so a change of case, order, type or decimal unit is not reported.
+ * Invariants:
+ * - a value counts as shown if a read has its words or digits, so a change of case, order, type or decimal unit hides nothing;
+ * - a value that is stored already stays as it is, and is no reason to refuse a write.
  */
-import { warn } from '../known-options.js';
-import { getOwnField, getTypeTag, hasFields, toContent } from './values.js';
+import {
+  getPart,
+  MAX_PROBES,
+  type PartPath,
+  type Probing,
+  replaceParts,
+  type SchemaProbe,
+  toFieldName,
+} from './probes.js';
+import { findDifferingPath, getOwnField, getTypeTag, hasFields, isInstance, toContent } from './values.js';
 
 type WordCounts = Map<string, number>;
 
-/** The keys of a record are fields too, and must not use up the warnings of the process. */
-const MAX_FIELDS_PER_SCHEMA = 8;
+interface HiddenValue {
+  readonly path: PartPath;
+  readonly stored: string | number;
+  /** What a read has at the same path. */
+  readonly read: unknown;
+  /** The number of letters and digits that no read shows. */
+  readonly hiddenLength: number;
+  /** Whether it has gone into an instance, which may keep it in a private field. */
+  readonly isInInstance: boolean;
+}
+
 const WORD = /[\p{L}\p{N}]+/gu;
 const BOOLEAN_TEXT = /^(true|false|yes|no|y|n|on|off|enabled|disabled|0|1)$/i;
-const reportedFields = new WeakMap<object, Set<string>>();
+/** The security code of a card has three digits. */
+const MIN_SECRET_LENGTH = 3;
+/** Such as `15min`. A longer text that becomes a number may be the number of a card. */
+const MAX_QUANTITY_LENGTH = 8;
+/** Such as `payment.succeeded` or `404`. A text with more digits may have a checksum, which would make it look like one of a few. */
+const NAME = /^(?=.{0,40}$)\D*(\d\D*){0,3}$/;
 
 const splitWords = (text: string): string[] => text.normalize('NFKC').toLowerCase().match(WORD) ?? [];
 const toDigits = (value: number): string => value.toExponential(12).split('e')[0]!;
@@ -30,54 +55,164 @@ function countWords(value: unknown, counts: WordCounts = new Map(), seen = new S
   return counts;
 }
 
-function isConversion(stored: string | number, read: unknown): boolean {
-  const text = String(stored);
-  if (typeof read === 'string') return splitWords(text).join('') === splitWords(read).join('');
-  if (typeof read === 'boolean') return BOOLEAN_TEXT.test(text);
-  if (typeof read === 'number')
-    return toDigits(Number(stored)) === toDigits(read) || Date.parse(text) === read;
-  if (read instanceof Uint8Array)
-    return (['base64', 'hex', 'utf8'] as const).some((encoding) => Buffer.from(text, encoding).equals(read));
-  return getTypeTag(read) === 'Date';
+function isEncodingOf(text: string, bytes: Uint8Array): boolean {
+  return (['base64', 'hex', 'utf8'] as const).some((encoding) => Buffer.from(text, encoding).equals(bytes));
 }
 
-/** Returns the paths of the stored values that `output` does not show, without positions in arrays. */
-function findHiddenValues(input: unknown, output: unknown): Set<string> {
-  const paths = new Set<string>();
+/** Returns whether a text has the significant digits of a number, or is its time in seconds or milliseconds. */
+function isTextOf(number: number, text: string): boolean {
+  const toSignificant = (digits: string): string => digits.replaceAll(/\D/g, '').replace(/^0+/, '');
+  const [own, other] = [toSignificant(String(number)), toSignificant(text)];
+  if (other.startsWith(own) && !/[1-9]/.test(other.slice(own.length))) return true;
+  const timeMs = Date.parse(text);
+  return timeMs === number || Math.abs(timeMs / 1000 - number) < 1;
+}
+
+function isOtherForm(stored: string | number, read: unknown): boolean {
+  const text = String(stored);
+  if (typeof read === 'string' && typeof stored === 'number' && isTextOf(stored, read)) return true;
+  if (typeof read === 'string')
+    return (
+      splitWords(text).join('') === splitWords(read).join('') ||
+      (read !== '' && isEncodingOf(text, Buffer.from(read)))
+    );
+  if (typeof read === 'boolean') return BOOLEAN_TEXT.test(text);
+  if (typeof read === 'number') return toDigits(Number(stored)) === toDigits(read) || isTextOf(read, text);
+  if (typeof read !== 'object' || read === null) return false;
+  if (getTypeTag(read) === 'Uint8Array') return isEncodingOf(text, read as Uint8Array);
+  // An instance such as a date or an amount wraps its value, and so does the result of parsing JSON.
+  return Array.isArray(read) || !isInstance(read) ? /^\s*(\[.*\]|\{.*\})\s*$/s.test(text) : true;
+}
+
+function listHiddenValues(input: unknown, output: unknown): HiddenValue[] {
+  const hidden: HiddenValue[] = [];
   const seen = new Set<unknown>();
   const wordsByScope = new Map<unknown, WordCounts>();
   // `scope` is the part of the output in which a value may appear, since a transform can rename fields and reorder elements.
-  const visit = (stored: unknown, read: unknown, scope: unknown, path: string): void => {
+  const visit = (
+    stored: unknown,
+    read: unknown,
+    scope: unknown,
+    path: PartPath,
+    isInInstance: boolean,
+  ): void => {
     if (stored === read || seen.has(stored)) return;
     if (typeof stored === 'string' || typeof stored === 'number') {
-      if (paths.has(path) || isConversion(stored, read)) return;
+      if (isOtherForm(stored, read)) return;
       const shown = wordsByScope.get(scope) ?? countWords(scope);
       wordsByScope.set(scope, shown);
-      if ([...countWords(stored)].some(([word, count]) => count > (shown.get(word) ?? 0))) paths.add(path);
-    } else if (Array.isArray(stored)) {
-      seen.add(stored);
+      let hiddenLength = 0;
+      // A list may have lost its duplicates, while a mask may show one of several equal groups of digits.
+      for (const [word, count] of countWords(stored))
+        if ((Array.isArray(read) ? 1 : count) > (shown.get(word) ?? 0)) hiddenLength += word.length;
+      if (hiddenLength > 0) hidden.push({ path, stored, read, hiddenLength, isInInstance });
+      return;
+    }
+    if (!Array.isArray(stored) && !hasFields(stored)) return;
+    seen.add(stored);
+    const isInside = isInInstance || (getTypeTag(read) === 'Object' && isInstance(read as object));
+    if (Array.isArray(stored))
       for (const [at, item] of stored.entries())
-        visit(item, Array.isArray(read) ? read[at] : undefined, scope, path);
-    } else if (hasFields(stored)) {
-      seen.add(stored);
+        visit(item, Array.isArray(read) ? read[at] : undefined, scope, [...path, at], isInside);
+    else
       for (const [name, value] of Object.entries(stored)) {
         const field = hasFields(read) ? getOwnField(read, name) : undefined;
-        if (field === value) continue;
-        visit(value, field, scope === read ? (field ?? read) : scope, path === '' ? name : `${path}.${name}`);
+        if (field !== value)
+          visit(value, field, scope === read ? (field ?? read) : scope, [...path, name], isInside);
       }
-    }
   };
-  visit(input, output, output, '');
-  return paths;
+  visit(input, output, output, [], false);
+  return hidden;
 }
 
-export function warnOfHiddenValues(owner: string, schema: object, stored: unknown, value: unknown): void {
-  for (const path of findHiddenValues(stored, value)) {
-    const reported = reportedFields.get(schema) ?? new Set();
-    if (reported.size === MAX_FIELDS_PER_SCHEMA && !reported.has(path)) continue;
-    reportedFields.set(schema, reported.add(path));
-    warn(
-      `${owner}: ${path === '' ? 'the value' : `the field ${path}`} is stored as it was given, and the schema's transform only hides it from reads; hash, mask or convert it before writing (docs/develop/json.md#transforms)`,
-    );
+/** Returns another value of the same length and kind of characters, which a schema for any token accepts too. */
+function alterValue(stored: string | number): string | number {
+  const alter = (character: string): string => {
+    const [first, second] = /\d/.test(character) ? '12' : /[A-Z]/.test(character) ? 'AB' : 'ab';
+    return character === first ? second! : first!;
+  };
+  const text = String(stored);
+  const altered = text.slice(0, -3) + text.slice(-3).replaceAll(/[\p{L}\p{N}]/gu, alter);
+  return typeof stored === 'number' ? Number(altered) : altered;
+}
+
+function mayBeSecret({ stored, read, hiddenLength }: HiddenValue): boolean {
+  const isQuantity =
+    (typeof read === 'number' || typeof read === 'bigint') &&
+    (typeof stored === 'number' || stored.length <= MAX_QUANTITY_LENGTH);
+  return hiddenLength >= MIN_SECRET_LENGTH && !isQuantity;
+}
+
+/**
+ * Parses `whole` with another value in all `copies` of the suspect, such as a password and its confirmation. That shows whether the
+ * schema hides only a few values, and whether an instance keeps the value out of sight instead of digesting it.
+ */
+function* isSecret(
+  { path, stored, isInInstance }: HiddenValue,
+  copies: readonly PartPath[],
+  whole: { readonly stored: unknown; readonly value: unknown },
+  probe: SchemaProbe,
+): Probing<boolean> {
+  if (!isInInstance && !NAME.test(String(stored))) return true;
+  const createInput = () => replaceParts(whole.stored, copies, () => alterValue(stored));
+  const other = yield* probe.parse(createInput());
+  if (other === undefined) return false;
+  if (isInInstance) return findDifferingPath(whole.value, other) !== undefined;
+  return listHiddenValues(createInput(), other).some((one) => String(one.path) === String(path));
+}
+
+/** Returns the paths at which the output may replace the hidden values of one field: their own, and that of their outermost array. */
+function listReplacements(values: readonly HiddenValue[]): PartPath[][] {
+  const paths = values.map(({ path }) => path);
+  const arrayDepth = paths[0]!.findIndex((name) => typeof name === 'number');
+  return arrayDepth === -1 ? [paths] : [paths, [paths[0]!.slice(0, arrayDepth)]];
+}
+
+/**
+ * Returns what to store in place of `stored`, which is read as `value`, and the name of a field that still has a secret.
+ * `replaced` is the stored value that the write is derived from, if there is one.
+ */
+export function* replaceHiddenValues(
+  stored: unknown,
+  value: unknown,
+  replaced: unknown,
+  probe: SchemaProbe,
+): Probing<{ readonly stored: unknown; readonly secret?: string }> {
+  let hidden = listHiddenValues(stored, value);
+  if (hidden.length > 0 && replaced !== undefined) {
+    const known = countWords(replaced);
+    hidden = hidden.filter((one) => !splitWords(String(one.stored)).every((word) => known.has(word)));
   }
+  if (hidden.length === 0) return { stored };
+  const toOutput = (path: PartPath): unknown => getPart(value, path);
+  const all = replaceParts(
+    stored,
+    hidden.map(({ path }) => path),
+    toOutput,
+  );
+  // The whole output lacks the fields that the schema strips, which the replaced value may have.
+  for (const candidate of replaced === undefined ? [all, value] : [all])
+    if (yield* probe.readsAs(candidate, value)) return { stored: candidate };
+
+  // The outer fields come first, so that the keys of a record cannot use up the probes.
+  const fields = [...Map.groupBy(hidden, ({ path }) => toFieldName(path))]
+    .sort(([, one], [, other]) => one[0]!.path.length - other[0]!.path.length)
+    .slice(0, MAX_PROBES);
+  let result = stored;
+  for (const [field, values] of fields) {
+    // The replacement of an array may have removed them.
+    let left = values.filter((one) => getPart(result, one.path) === one.stored);
+    for (const paths of left.length === 0 ? [] : listReplacements(left)) {
+      const candidate = replaceParts(result, paths, toOutput);
+      if (!(yield* probe.readsAs(candidate, value))) continue;
+      [result, left] = [candidate, []];
+      break;
+    }
+    const suspect = left.find(mayBeSecret);
+    if (suspect === undefined) continue;
+    const copies = hidden.map(({ path }) => path).filter((path) => getPart(result, path) === suspect.stored);
+    if (yield* isSecret(suspect, copies, { stored: result, value }, probe))
+      return { stored: result, secret: field };
+  }
+  return { stored: result };
 }

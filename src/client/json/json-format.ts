@@ -1,34 +1,54 @@
 /**
  * Encodes values as JSON, or with a codec. A schema validates a value before it is written and after it is read.
  *
- * Invariant: with a schema or a codec, `encode` returns only text that reads back as what the schema makes of the value. Either it
- * has just read the text, or the schema has accepted plain data as it is, and such data equals its text.
+ * Invariants:
+ * - `encode` returns only text that reads back as what the schema makes of the value. Either it has just read the text, or the value
+ *   is plain data that any schema has accepted as it is, and such data equals its text;
+ * - the text has no new secret (`hidden-values.ts`).
  */
 import { asError, QuoinError, type SchemaIssue } from '../../base/errors.js';
 import { checkCallback } from '../bucket/arguments.js';
 import type { Bytes } from '../bucket/inputs.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { KnownOptions } from '../known-options.js';
-import { warnOfHiddenValues } from './hidden-values.js';
+import { findConversion } from './conversions.js';
+import { replaceHiddenValues } from './hidden-values.js';
 import { InvalidValueError } from './invalid-value-error.js';
 import type { ValueOrigin } from './invalid-values.js';
 import type { JsonOptions, TextCodec } from './options.js';
 import { isSamePlainData, sharesObject, tryCopyPlainData } from './plain-data.js';
-import { PLAIN_JSON } from './plain-json.js';
+import { CODEC_REMEDY, stringifyPlain } from './plain-json.js';
+import { type Probing, runProbing, type SchemaProbe, waitFor } from './probes.js';
 import { formatSchemaIssues, type SchemaOutcome, type StandardSchema } from './standard-schema.js';
 import { alignWithOutput, findDifferingPath, type RetainedFields } from './values.js';
 
 const OPTIONS = new KnownOptions<JsonOptions>('json', { codec: true, upgrade: true, onInvalid: true });
-const CODEC_REMEDY =
-  'Pass a codec such as superjson, as in json(schema, { codec }), or store a value that JSON can represent.';
+const PLAIN_JSON: TextCodec = {
+  stringify: (value) => JSON.stringify(value),
+  parse: (text): unknown => JSON.parse(text),
+};
 const UPGRADE_REMEDY = "Check that upgrade leaves a value of today's form as it is.";
+const TRANSFORM_REMEDY =
+  'Convert the value before you write it, and store it in a new field that has no transform. Stored values hold the input of the schema, so do not just remove the transform: let upgrade convert them into the new field.';
 const READ_REMEDIES = {
-  none: 'The error has the value in raw. Convert old values with json(schema, { upgrade }), or let loops skip them with onInvalid.',
+  none: 'The error has the value in raw. Convert old values with the option upgrade, or let loops skip them with onInvalid.',
   removed:
     'The value has been removed from the list, and the error has it in raw. Convert old values with json(schema, { upgrade }).',
   pending:
     'The entry stays pending until its id is acknowledged. Without onInvalid, the error has the valid ones in entries.',
 };
+
+/** What differs between JSON handles, tables and queues. */
+interface FormatUse {
+  /** Names a stored value by its key. */
+  readonly nameStored?: (key: string) => string;
+  /** For a value that cannot be read back. */
+  readonly remedy?: string;
+  /** Follows the remedy for a transform. */
+  readonly migration?: string;
+  /** Whether a value that is read may be written back. A job only goes to its handler, so its schema may convert units. */
+  readonly isWrittenBack?: boolean;
+}
 
 interface EncodedValue<Output> {
   /** Plain data that the schema has left as it is needs no text to be checked. Then `stored` is a private copy. */
@@ -64,55 +84,32 @@ function encodeIfUnchanged<Output>(
   return isUnchanged && !sharesObject(input, output) ? { text: undefined, stored: given, value } : undefined;
 }
 
-function toWriteError(
-  key: Bytes,
-  reason: string,
-  remedy?: string,
-  issues?: readonly SchemaIssue[],
-): QuoinError {
-  return new QuoinError('WRONG_ARGUMENTS', `the value for key ${quoteKeyText(key)} is refused: ${reason}`, {
-    key: toKeyText(key),
-    remedy,
-    issues,
-  });
+function requireText(text: unknown): string {
+  if (typeof text === 'string') return text;
+  throw new Error('it has no form in JSON');
 }
 
-function toReadError(
-  key: Bytes,
-  rawBytes: Buffer,
-  { effect, ...location }: ValueOrigin,
-  reason: string,
-  options?: ErrorOptions & { readonly issues?: readonly SchemaIssue[] },
-): InvalidValueError {
-  const error = new InvalidValueError(
-    'WRONG_TYPE',
-    `the value of key ${quoteKeyText(key)} is not as expected: ${reason}`,
-    {
-      ...options,
-      key: toKeyText(key),
-      remedy: READ_REMEDIES[effect ?? 'none'],
-      hasTakenEffect: effect !== undefined,
-    },
-  );
-  // The bytes are not enumerable, so that a logger prints the value only once.
-  Object.defineProperty(error, 'rawBytes', { value: Buffer.from(rawBytes) });
-  return Object.assign(error, { raw: rawBytes.toString('utf8') }, location);
-}
+const nameField = (field: string): string => (field === '' ? 'the value' : `the field ${field}`);
 
 export class JsonFormat<Input, Output> {
   readonly onInvalid: JsonOptions['onInvalid'];
   readonly #upgrade: JsonOptions['upgrade'];
   readonly #schema: StandardSchema<Input, Output> | undefined;
   readonly #codec: TextCodec;
-  readonly #owner: string;
+  readonly #owner: string | undefined;
+  readonly #use: FormatUse;
   readonly #remedy: string;
+  readonly #probe: SchemaProbe = {
+    parse: (input) => this.#tryParse(input),
+    readsAs: (stored, expected) => this.#readsAs(stored, expected),
+  };
 
-  /** Throws WRONG_ARGUMENTS. Warnings begin with `owner`, and `remedy` is for a value that cannot be read back. */
+  /** Throws WRONG_ARGUMENTS. The error of a write names `owner`, such as `table 'users'`, or else the key. */
   constructor(
     schema: StandardSchema<Input, Output> | undefined,
     options: JsonOptions | undefined,
-    owner = 'json',
-    remedy = CODEC_REMEDY,
+    owner?: string,
+    use: FormatUse = {},
   ) {
     if (schema !== undefined && typeof schema?.['~standard']?.validate !== 'function')
       throw new QuoinError(
@@ -121,6 +118,8 @@ export class JsonFormat<Input, Output> {
       );
     this.#schema = schema;
     this.#owner = owner;
+    this.#use = use;
+    const { remedy = CODEC_REMEDY } = use;
     this.#remedy = options?.upgrade === undefined ? remedy : `${UPGRADE_REMEDY} ${remedy}`;
     this.#upgrade = options?.upgrade;
     this.onInvalid = options?.onInvalid;
@@ -135,35 +134,71 @@ export class JsonFormat<Input, Output> {
   encode(key: Bytes, value: Input): string | Promise<string> {
     if (this.#schema === undefined && this.#codec === PLAIN_JSON) {
       try {
-        return this.#stringify(value);
+        return requireText(stringifyPlain(value));
       } catch (error) {
-        throw toWriteError(key, asError(error).message, CODEC_REMEDY);
+        const remedy = error instanceof QuoinError ? error.remedy : CODEC_REMEDY;
+        throw this.#toWriteError(key, asError(error).message, remedy);
       }
     }
-    const toText = (encoded: EncodedValue<Output>): string => {
-      if (encoded.text === undefined) return JSON.stringify(encoded.stored);
-      this.warnOfHiddenValues(encoded.stored, encoded.value);
-      return encoded.text;
+    const toText = ({ text, stored, value: read }: EncodedValue<Output>): string | Promise<string> => {
+      if (text === undefined) return JSON.stringify(stored);
+      return this.#schema === undefined ? text : runProbing(this.#checkText(key, text, read));
     };
     const encoding = this.encodeChecked(key, value);
     return 'then' in encoding ? encoding.then(toText) : toText(encoding);
   }
 
-  warnOfHiddenValues(stored: unknown, value: Output): void {
-    if (this.#schema !== undefined) warnOfHiddenValues(this.#owner, this.#schema, stored, value);
+  *#checkText(key: Bytes, text: string, value: Output): Probing<string> {
+    const stored = this.#codec.parse(text);
+    const checked = yield* this.checkTransforms(key, stored, value);
+    return checked === stored ? text : this.#stringify(checked);
+  }
+
+  /**
+   * Returns what to store for `stored`, which is read as `value`. Throws WRONG_ARGUMENTS if that has a secret, or would change when
+   * it is read and written back. A write that is derived from a `replaced` value writes nothing back, and may keep its secrets.
+   */
+  *checkTransforms(key: Bytes, stored: unknown, value: Output, replaced?: unknown): Probing<unknown> {
+    const { stored: shown, secret } = yield* replaceHiddenValues(stored, value, replaced, this.#probe);
+    if (secret !== undefined)
+      throw this.toTransformError(
+        key,
+        `${nameField(secret)} would be stored as it was given, and the schema's transform only hides it from reads`,
+      );
+    if (replaced === undefined && this.#use.isWrittenBack === true)
+      yield* this.rejectConversion(key, shown, value);
+    return shown;
+  }
+
+  /** Throws WRONG_ARGUMENTS if the schema would convert its own output again. */
+  *rejectConversion(key: Bytes, stored: unknown, value: Output): Probing<void> {
+    const field = yield* findConversion(stored, value, this.#probe);
+    if (field !== undefined)
+      throw this.toTransformError(
+        key,
+        `the schema would convert ${nameField(field)} again when it is read and written back`,
+      );
+  }
+
+  toTransformError(key: Bytes, reason: string): QuoinError {
+    return this.#toWriteError(key, reason, [TRANSFORM_REMEDY, this.#use.migration ?? []].flat().join(' '));
   }
 
   /** Resolves to the schema's output, or to undefined if the schema rejects the value or throws. */
   async tryParse(value: unknown): Promise<Output | undefined> {
+    return await runProbing(this.#tryParse(value));
+  }
+
+  *#tryParse(value: unknown): Probing<Output | undefined> {
     try {
-      const outcome = await this.#validate(value);
+      const outcome = yield* waitFor(this.#validate(value));
       return outcome.issues === undefined ? outcome.value : undefined;
     } catch {
       return undefined;
     }
   }
 
-  /** Like `encode`, but it always returns what a read would, and leaves the warning to the caller. */
+  /** Like `encode`, but it always returns what a read would, and leaves `checkTransforms` to the caller. */
   encodeChecked(
     key: Bytes,
     value: Input,
@@ -173,7 +208,7 @@ export class JsonFormat<Input, Output> {
       this.#codec === PLAIN_JSON && this.#upgrade === undefined ? tryCopyPlainData(value) : undefined;
     return whenValidated(this.#validate(value), (outcome) => {
       if (outcome.issues !== undefined)
-        throw toWriteError(key, formatSchemaIssues(outcome.issues), undefined, outcome.issues);
+        throw this.#toWriteError(key, formatSchemaIssues(outcome.issues), undefined, outcome.issues);
       const output = outcome.value;
       const unchanged = encodeIfUnchanged(given, value, output);
       if (unchanged !== undefined) return unchanged;
@@ -182,7 +217,7 @@ export class JsonFormat<Input, Output> {
       const inputs = [() => alignWithOutput(value, output, retained, false), () => value];
       // The output fits where the schema has replaced a value, but it lacks the retained fields.
       const others = (retained?.size ?? 0) === 0 ? [() => output, ...inputs] : [...inputs, () => output];
-      return this.#encodeFirstReadable(key, [aligned, ...others], output, undefined);
+      return runProbing(this.#encodeFirstReadable(key, [aligned, ...others], output));
     });
   }
 
@@ -224,12 +259,16 @@ export class JsonFormat<Input, Output> {
     }
     const { issues } = outcome;
     if (issues === undefined) return outcome.value;
-    throw toReadError(key, bytes, origin, await this.#explain(bytes, formatSchemaIssues(issues)), { issues });
+    throw this.#toReadError(key, bytes, origin, await this.#explain(bytes, formatSchemaIssues(issues)), {
+      issues,
+    });
   }
 
   /** A transform or an upgrade may throw on a value that it was not written for. */
   async #rejectWithCause(key: Bytes, bytes: Buffer, origin: ValueOrigin, cause: unknown): Promise<never> {
-    throw toReadError(key, bytes, origin, await this.#explain(bytes, asError(cause).message), { cause });
+    throw this.#toReadError(key, bytes, origin, await this.#explain(bytes, asError(cause).message), {
+      cause,
+    });
   }
 
   /** Names `upgrade` if the value would not have this problem without it. */
@@ -245,41 +284,70 @@ export class JsonFormat<Input, Output> {
   }
 
   /** Encodes the first candidate that reads back as `output`. */
-  #encodeFirstReadable(
+  *#encodeFirstReadable(
     key: Bytes,
     candidates: readonly (() => unknown)[],
     output: Output,
-    firstProblem: string | undefined,
-  ): EncodedValue<Output> | Promise<EncodedValue<Output>> {
-    if (candidates.length === 0)
-      throw toWriteError(key, `it could not be read back: ${firstProblem}`, this.#remedy);
-    const tryNext = (problem: string) =>
-      this.#encodeFirstReadable(key, candidates.slice(1), output, firstProblem ?? problem);
-    const stored = candidates[0]!();
-    let text: string;
-    let reading: SchemaOutcome<Output> | Promise<SchemaOutcome<Output>>;
+  ): Probing<EncodedValue<Output>> {
+    let firstProblem: string | undefined;
+    for (const createCandidate of candidates) {
+      const encoded = yield* this.#readBack(createCandidate(), output);
+      if (typeof encoded !== 'string') return encoded;
+      firstProblem ??= encoded;
+    }
+    throw this.#toWriteError(key, `it could not be read back: ${firstProblem}`, this.#remedy);
+  }
+
+  /** Returns the problem if the value would not be read as `expected`. */
+  *#readBack(stored: unknown, expected: unknown): Probing<EncodedValue<Output> | string> {
     // A transform may throw on a candidate that it was not written for.
     try {
-      text = this.#stringify(stored);
-      reading = this.#read(text);
-    } catch (error) {
-      return tryNext(asError(error).message);
-    }
-    if ('then' in reading)
-      reading = reading.catch((error: unknown) => ({ issues: [{ message: asError(error).message }] }));
-    return whenValidated(reading, (outcome) => {
-      if (outcome.issues !== undefined) return tryNext(formatSchemaIssues(outcome.issues));
-      const path = findDifferingPath(output, outcome.value);
+      const text = this.#stringify(stored);
+      const outcome = yield* waitFor(this.#read(text));
+      if (outcome.issues !== undefined) return formatSchemaIssues(outcome.issues);
+      const path = findDifferingPath(expected, outcome.value);
       return path === undefined
         ? { text, stored, value: outcome.value }
-        : tryNext(`${path.join('.') || 'the value'} would change`);
+        : `${path.join('.') || 'the value'} would change`;
+    } catch (error) {
+      return asError(error).message;
+    }
+  }
+
+  *#readsAs(stored: unknown, expected: unknown): Probing<boolean> {
+    return typeof (yield* this.#readBack(stored, expected)) !== 'string';
+  }
+
+  #toWriteError(key: Bytes, reason: string, remedy?: string, issues?: readonly SchemaIssue[]): QuoinError {
+    const owner = this.#owner ?? `key ${quoteKeyText(key)}`;
+    return new QuoinError('WRONG_ARGUMENTS', `the value for ${owner} is refused: ${reason}`, {
+      key: toKeyText(key),
+      remedy,
+      issues,
     });
   }
 
+  #toReadError(
+    key: Bytes,
+    rawBytes: Buffer,
+    { effect, ...location }: ValueOrigin,
+    reason: string,
+    options?: ErrorOptions & { readonly issues?: readonly SchemaIssue[] },
+  ): InvalidValueError {
+    const subject = this.#use.nameStored?.(toKeyText(key)) ?? `the value of key ${quoteKeyText(key)}`;
+    const error = new InvalidValueError('WRONG_TYPE', `${subject} is not as expected: ${reason}`, {
+      ...options,
+      key: toKeyText(key),
+      remedy: READ_REMEDIES[effect ?? 'none'],
+      hasTakenEffect: effect !== undefined,
+    });
+    // The bytes are not enumerable, so that a logger prints the value only once.
+    Object.defineProperty(error, 'rawBytes', { value: Buffer.from(rawBytes) });
+    return Object.assign(error, { raw: rawBytes.toString('utf8') }, location);
+  }
+
   #stringify(value: unknown): string {
-    const text: unknown = this.#codec.stringify(value as never);
-    if (typeof text === 'string') return text;
-    throw new Error('it has no form in JSON');
+    return requireText(this.#codec.stringify(value as never));
   }
 
   #read(text: string, upgrades = true): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {
@@ -313,5 +381,5 @@ export function createJsonFormat<Input, Output>(
   options: JsonOptions | undefined,
 ): JsonFormat<Input, Output> {
   OPTIONS.check(options);
-  return new JsonFormat(schema, options);
+  return new JsonFormat(schema, options, undefined, { isWrittenBack: true });
 }

@@ -1,41 +1,48 @@
 /**
- * JSON that rejects a value whose content it would drop. It accepts primitives, arrays, plain objects, the results of `toJSON`,
- * and instances that keep their state in public fields.
+ * JSON for a handle without a schema or codec, which has nothing that could restore a type. It accepts only what reads back equal:
+ * text, finite numbers, booleans, null, and plain objects and arrays of them. A field that is undefined is left out.
  */
-import type { TextCodec } from './options.js';
-import { getTypeTag, hasOnlyHiddenState, listClasses } from './values.js';
+import { QuoinError } from '../../base/errors.js';
+import { getTypeTag, isInstance, isOpaque } from './values.js';
 
-const BOXED_TYPES: ReadonlySet<string> = new Set(['Number', 'String', 'Boolean']);
+/** For a value that has a form in JSON. Both ways store what `JSON.stringify` does, so they read the values that exist. */
+const CONVERSION_REMEDY =
+  'Pass a schema that reads it back, as in json(z.looseObject({ at: z.coerce.date() })), or write JSON.parse(JSON.stringify(value)) and declare the type of that. Both keep the stored bytes.';
+export const CODEC_REMEDY =
+  'Store what JSON can represent, such as an array for a set, or read a date with z.coerce.date(). For new keys there is json(schema, { codec }), but a codec such as superjson may not read the plain JSON that is stored.';
 
-function isKeptInFields(value: object, tag: string): boolean {
-  if (hasOnlyHiddenState(value)) return false;
-  if (tag === 'Object') return true;
-  if (tag === 'Error') return (value as Error).message === '' || Object.keys(value).includes('message');
-  // A built-in type has its content in internal slots, whatever fields a subclass adds.
-  return !listClasses(value).some(({ source }) => source.includes('[native code]'));
-}
+const hasToJson = (value: object): boolean => typeof (value as { toJSON?: unknown }).toJSON === 'function';
 
-/** Returns the name of what JSON cannot represent, or undefined. */
-function findLoss(value: unknown, isElement: boolean): string | undefined {
-  if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
-  // An object omits its methods, but an array would get a null.
-  if (typeof value === 'function' || typeof value === 'symbol') return isElement ? typeof value : undefined;
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
-  if (Object.getPrototypeOf(value) === Object.prototype) return undefined;
+/** Returns what is wrong with a value that JSON would change. */
+function findChange(value: unknown, isElement: boolean): { problem: string; remedy: string } | undefined {
+  const lose = (what: string) => ({ problem: `JSON has no ${what}`, remedy: CODEC_REMEDY });
+  const convert = (problem: string) => ({ problem, remedy: CONVERSION_REMEDY });
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return undefined;
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : lose(String(value));
+  if (value === undefined)
+    return isElement ? convert('undefined in an array would read back as null') : undefined;
+  if (typeof value === 'bigint') return lose('bigint');
+  if (typeof value !== 'object') return convert(`a ${typeof value} would not read back`);
+  if (!hasToJson(value) && (Array.isArray(value) || !isInstance(value))) return undefined;
   const tag = getTypeTag(value);
-  if (BOXED_TYPES.has(tag)) return tag === 'Number' ? findLoss(Number(value), isElement) : undefined;
-  if (isKeptInFields(value, tag)) return undefined;
-  return tag === 'Object' ? 'form for an instance without public fields or toJSON' : tag;
+  if (tag === 'Date')
+    return Number.isNaN(Number(value)) ? lose('invalid date') : convert('a date would read back as text');
+  if (hasToJson(value)) return convert('an object would read back as the result of its toJSON');
+  if (tag !== 'Object') return lose(tag);
+  return isOpaque(value)
+    ? lose('form for an instance without public fields')
+    : convert('an instance would read back without its class');
 }
 
-function rejectLoss(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
-  const isInvalidDate = value === null && getTypeTag(this[name]) === 'Date';
-  const loss = isInvalidDate ? 'invalid date' : findLoss(value, Array.isArray(this));
-  if (loss === undefined) return value;
-  throw new Error(`${name === '' ? '' : `${name}: `}JSON has no ${loss}`);
+/** `value` is the result of `toJSON`, so the original is taken from its parent. */
+function rejectChange(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
+  const change = findChange(this[name], Array.isArray(this));
+  if (change === undefined) return value;
+  const { problem, remedy } = change;
+  throw new QuoinError('WRONG_ARGUMENTS', name === '' ? problem : `${name}: ${problem}`, { remedy });
 }
 
-export const PLAIN_JSON: TextCodec = {
-  stringify: (value) => JSON.stringify(value, rejectLoss),
-  parse: (text): unknown => JSON.parse(text),
-};
+/** Returns undefined for undefined. */
+export function stringifyPlain(value: unknown): string | undefined {
+  return JSON.stringify(value, rejectChange);
+}

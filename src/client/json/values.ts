@@ -7,31 +7,15 @@ export function getTypeTag(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
-const PRIVATE_STATE = /#[\p{L}_$]/u;
-/** Matches all but a class, and a class that passes `this` on: compilers turn private fields into weak maps. */
-const MAY_HIDE_STATE = /^(?!class\b)|[(,]\s*this\s*[,)]/;
-
-/** Returns the classes of an instance, except for `Object`. */
-export function listClasses(value: object): { readonly prototype: object; readonly source: string }[] {
+/** Returns whether an object has a class other than `Object`. An array has one. */
+export function isInstance(value: object): boolean {
   const prototype = Reflect.getPrototypeOf(value);
-  if (prototype === null || Reflect.getPrototypeOf(prototype) === null) return [];
-  const creator = getOwnField(prototype, 'constructor');
-  const source = typeof creator === 'function' ? Function.prototype.toString.call(creator) : '';
-  return [{ prototype, source }, ...listClasses(prototype)];
+  return prototype !== null && Reflect.getPrototypeOf(prototype) !== null;
 }
 
-/**
- * Returns whether an instance has no public field, but may have other state. Private state cannot be inspected, so the source of
- * a class must show that it has none. Without such a source, any member counts as a sign of it.
- */
-export function hasOnlyHiddenState(value: object): boolean {
-  if (Object.values(value).some((field) => typeof field !== 'function')) return false;
-  return listClasses(value).some(
-    ({ prototype, source }) =>
-      Reflect.ownKeys(value).length > 0 ||
-      PRIVATE_STATE.test(source) ||
-      (MAY_HIDE_STATE.test(source) && Reflect.ownKeys(prototype).some((name) => name !== 'constructor')),
-  );
+/** Returns whether an object is an instance without public fields. Whatever state it has cannot be inspected. */
+export function isOpaque(value: object): boolean {
+  return isInstance(value) && Object.values(value).every((field) => typeof field === 'function');
 }
 
 export function hasFields(value: unknown): value is Fields {
@@ -47,9 +31,15 @@ export function getOwnField(fields: object, name: string): unknown {
   return Object.hasOwn(fields, name) ? (fields as Fields)[name] : undefined;
 }
 
+/** Undefined removes the field. An assignment would take a field named `__proto__` for the prototype. */
+export function putField(parent: object, name: string | number, value: unknown): void {
+  if (value === undefined) Reflect.deleteProperty(parent, name);
+  else Object.defineProperty(parent, name, { value, enumerable: true, writable: true, configurable: true });
+}
+
 /** Copies plain objects and arrays at any depth. Other values are shared. */
 export function copyPlainData(value: unknown, copies = new Map<unknown, object>()): unknown {
-  const isPlain = Array.isArray(value) || (hasFields(value) && listClasses(value).length === 0);
+  const isPlain = Array.isArray(value) || (hasFields(value) && !isInstance(value));
   if (!isPlain || copies.has(value)) return copies.get(value) ?? value;
   const copy = Array.isArray(value) ? [...(value as unknown[])] : { ...value };
   copies.set(value, copy);
@@ -79,7 +69,7 @@ export function findDifferingPath(
   if (typeof left !== 'object' || left === null || typeof right !== 'object' || tag !== getTypeTag(right))
     return [];
   // A codec that does not know the class returns an empty object, which has the same fields.
-  if (hasFields(left) && hasOnlyHiddenState(left) && !hasOnlyHiddenState(right as object)) return [];
+  if (hasFields(left) && isOpaque(left) && !isOpaque(right as object)) return [];
   // A codec may support cycles.
   if (compared.get(left) === right) return undefined;
   compared.set(left, right);

@@ -3,7 +3,9 @@
  * field that the new schema reads, and that has the value in every row. Equal values in some rows prove nothing, since flags and
  * small numbers are often equal by chance.
  *
- * Invariant: a field that the limits below keep from being tracked counts as lost.
+ * Invariants:
+ * - a field that the limits below keep from being tracked counts as lost;
+ * - a field that the table names in `dropped` never does, nor one within it.
  */
 import { copyPlainData, findDifferingPath, getOwnField, hasFields } from '../json/values.js';
 import {
@@ -41,6 +43,9 @@ const toPathKey = (path: FieldPath): string => JSON.stringify(path);
 const isWithin = (path: FieldPath, outer: FieldPath): boolean => outer.every((name, at) => path[at] === name);
 const listValues = (row: unknown, path: FieldPath): unknown[] =>
   listFieldValues(row, path).filter((value) => value !== null);
+
+/** A number that becomes text in its own field loses nothing, and neither does the reverse. */
+const toText = (value: unknown): unknown => (typeof value === 'object' ? value : String(value));
 
 /** Returns whether `current` has all that `old` has, in the same order. It may have gained fields and elements. */
 function includesValue(current: unknown, old: unknown): boolean {
@@ -82,8 +87,9 @@ class RowComparison {
 
   /** `removed` is the outer field that is gone, if one is. */
   async visit(path: FieldPath, removed?: FieldPath): Promise<void> {
+    if (path.length > 0 && this.#format.dropped.includes(path.join('.'))) return;
     const [old, current] = [listValues(this.#before, path), listValues(this.#row.stored, path)];
-    if (includesValue(current, old)) return;
+    if (includesValue(current, old) || includesValue(current.map(toText), old.map(toText))) return;
     const isObject = old.every(hasFields);
     const stays = current.length > 0;
     if (stays && !isObject && (await this.#isNormalized(path, old))) return;

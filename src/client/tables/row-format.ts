@@ -10,6 +10,7 @@
 import { invariant, QuoinError } from '../../base/errors.js';
 import { JsonFormat } from '../json/json-format.js';
 import type { JsonOptions } from '../json/options.js';
+import { runProbing } from '../json/probes.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import { distinguishFromSummary } from '../json/summaries.js';
 import {
@@ -22,8 +23,7 @@ import {
   retainFields,
 } from '../json/values.js';
 import { warn } from '../known-options.js';
-import { warnOfConversions } from './conversions.js';
-import { type FieldPath, listFieldValues, mapFieldValues } from './field-paths.js';
+import { type FieldPath, listFieldValues, mapFieldValues, removeField } from './field-paths.js';
 import {
   parseStoredFields,
   type StoredFields,
@@ -32,7 +32,7 @@ import {
   tryParseFields,
 } from './layout.js';
 import { RowUpdate } from './row-update.js';
-import { checkKeyDate, toKeyScalar } from './tuples.js';
+import { checkKeyDate, quoteTuple, toKeyScalar } from './tuples.js';
 
 export interface EncodedRow {
   readonly id: string;
@@ -43,6 +43,16 @@ export interface EncodedRow {
 
 const PLAIN_JSON_REMEDY =
   'Rows are plain JSON. Use a schema that reads a date from text, such as z.coerce.date(); store big integers and bytes as text, and sets as arrays.';
+
+const CALLBACK_REMEDY =
+  'Let the callback return what the schema takes as its input, or call update(key, fields).';
+const MIGRATION_REMEDY =
+  'Then name the old field in dropped, raise version, and call prepare(). Until then, update(key, fields) works for all but a new secret.';
+
+function parseDropped(dropped: unknown = []): string[] {
+  if (Array.isArray(dropped) && dropped.every((field) => typeof field === 'string')) return [...dropped];
+  throw new QuoinError('WRONG_ARGUMENTS', "dropped must be an array with names of fields, such as ['fax']");
+}
 
 function omitFields(stored: StoredFields, names: readonly string[]): StoredFields {
   const omitted = new Set(names);
@@ -66,21 +76,29 @@ export function toRowBytes(stored: StoredFields): Buffer {
 
 export class RowFormat {
   readonly options: JsonOptions;
+  /** The fields whose values a migration may lose. */
   readonly dropped: readonly string[];
   readonly #layout: TableLayout;
-  readonly #schema: object;
+  /** Stands for the key in the error of a write, because an invalid row may have none. */
+  readonly #writeKey: string;
   readonly #json: JsonFormat<unknown, object>;
 
   constructor(
     layout: TableLayout,
     schema: StandardSchema<unknown, object>,
-    { upgrade, onInvalid, dropped = [] }: TableDeclaration,
+    { upgrade, onInvalid, dropped }: TableDeclaration,
   ) {
-    this.dropped = dropped;
+    this.dropped = parseDropped(dropped);
     this.options = { onInvalid, ...(upgrade !== undefined && { upgrade }) };
     this.#layout = layout;
-    this.#schema = schema;
-    this.#json = new JsonFormat(schema, this.options, `table '${layout.name}'`, PLAIN_JSON_REMEDY);
+    this.#writeKey = `table:${layout.name}`;
+    const owner = `table '${layout.name}'`;
+    this.#json = new JsonFormat(schema, this.options, owner, {
+      isWrittenBack: true,
+      nameStored: (key) => `row ${quoteTuple(key.slice(layout.rowPrefix.length))} of ${owner}`,
+      remedy: PLAIN_JSON_REMEDY,
+      migration: MIGRATION_REMEDY,
+    });
   }
 
   decode(id: string, bytes: Buffer): Promise<object> {
@@ -124,12 +142,13 @@ export class RowFormat {
     );
   }
 
-  /** Rejects with WRONG_ARGUMENTS. */
-  async encode(input: unknown, retained?: RetainedFields): Promise<EncodedRow> {
+  /** Rejects with WRONG_ARGUMENTS. `replaced` is the stored row that the input is made of, whose transforms are not held against it. */
+  async encode(input: unknown, retained?: RetainedFields, replaced?: StoredFields): Promise<EncodedRow> {
     const { name, indexedFields } = this.#layout;
-    const encoded = await this.#json.encodeChecked(`table:${name}`, input, retained);
+    const encoded = await this.#json.encodeChecked(this.#writeKey, input, retained);
     const { text, value } = encoded;
-    if (text === undefined && hasFields(encoded.stored)) return await this.#finishRow(encoded.stored, value);
+    if (text === undefined && hasFields(encoded.stored))
+      return { id: this.#layout.toId(encoded.stored), stored: encoded.stored, value };
     let stored = parseStoredFields(Buffer.from(text ?? JSON.stringify(encoded.stored)));
     // A schema may normalize a field, such as the case of an address. Any field can get an index later.
     for (const [field, read] of Object.entries(value)) {
@@ -148,32 +167,47 @@ export class RowFormat {
       this.listStaleFields(stored, value).every((field) => !Object.keys(value).includes(field)),
       'an indexed field is stored as it is read',
     );
-    // The retained fields belong to other code, and are not worth a warning.
-    const own = (retained?.size ?? 0) === 0 ? stored : alignWithOutput(stored, value);
-    this.#json.warnOfHiddenValues(own, value);
-    return await this.#finishRow(stored, value);
+    const checked = await runProbing(this.#json.checkTransforms(this.#writeKey, stored, value, replaced));
+    if (checked !== stored) stored = parseStoredFields(toRowBytes(checked as StoredFields));
+    return { id: this.#layout.toId(stored), stored, value };
   }
 
-  async #finishRow(stored: StoredFields, value: object): Promise<EncodedRow> {
-    await warnOfConversions(this.#layout.name, this.#schema, { stored, value }, (row) =>
-      this.#json.tryParse(row),
-    );
-    return { id: this.#layout.toId(stored), stored, value };
+  /** Rejects with WRONG_ARGUMENTS if the schema would accept its output for this row, and make something else of it. */
+  async #rejectMisreading(stored: unknown, read: object): Promise<void> {
+    if (findDifferingPath(stored, read) === undefined) return;
+    await runProbing(this.#json.rejectConversion(this.#writeKey, stored, read));
+    // If the schema rejects some of its output, the stored forms of those fields reveal whether it ignores a renamed one.
+    const again =
+      (await this.tryParse(copyPlainData(read))) ??
+      (await this.tryParse(copyPlainData(alignWithOutput(stored, read))));
+    const path = again && findDifferingPath(read, again);
+    if (path !== undefined)
+      throw this.#json.toTransformError(
+        this.#writeKey,
+        `the schema would change the field ${path.join('.')} when it is read and written back`,
+      );
   }
 
   /** Encodes what the callback of `update` makes of a stored row. */
   async encodeUpdate(id: string, bytes: Buffer, change: (row: object) => unknown): Promise<EncodedRow> {
     const row = await this.read(id, bytes);
     const before = { stored: await this.upgrade(bytes), read: await this.decode(id, bytes) };
-    const update = new RowUpdate(row, before, (input) => this.#json.tryParse(input));
+    await this.#rejectMisreading(before.stored, before.read);
+    const update = new RowUpdate(row, before);
     const returned = change(row);
     if (returned instanceof Promise)
       throw new QuoinError(
         'WRONG_ARGUMENTS',
         'the callback of update must be synchronous; use get and set in a transaction',
       );
-    const { input, retained } = await update.merge(returned);
-    return await this.encode(input, retained);
+    const { input, retained } = await update.merge(returned, (merged) => this.tryParse(merged));
+    const encoded = await this.encode(input, retained, parseStoredFields(bytes)).catch((error: unknown) => {
+      const missesSchema = error instanceof QuoinError && error.issues !== undefined;
+      throw missesSchema ? Object.assign(error, { remedy: CALLBACK_REMEDY }) : error;
+    });
+    // Some rows do not reveal a conversion, such as one whose price is 0.
+    await runProbing(this.#json.rejectConversion(this.#writeKey, encoded.stored, encoded.value));
+    return encoded;
   }
 
   /** Encodes a stored row with other values of some top-level fields. The other fields stay as they are stored, at any depth. */
@@ -186,7 +220,7 @@ export class RowFormat {
     const others = omitFields(Object(stored) as StoredFields, Object.keys(fields));
     // A schema may change its input, and the transaction may run again.
     const input = { ...(stored as object), ...(copyPlainData(fields) as object) };
-    const row = await this.encode(input, retainFields(Object.values(others)));
+    const row = await this.encode(input, retainFields(Object.values(others)), parseStoredFields(bytes));
     return { ...row, stored: await this.#restoreFields(row, others) };
   }
 
@@ -233,13 +267,24 @@ export class RowFormat {
   async encodeAgain(id: string, bytes: Buffer, keepsNestedFields: boolean): Promise<EncodedRow> {
     await this.decode(id, bytes);
     const input = await this.upgrade(bytes);
-    const row = await this.encode(input, keepsNestedFields ? retainFields(input) : undefined);
+    const row = await this.encode(
+      input,
+      keepsNestedFields ? retainFields(input) : undefined,
+      parseStoredFields(bytes),
+    );
     const stored = await this.keepUnknownFields(row, bytes);
     // A field that no read shows must not keep the row in an index.
     const stale = this.listStaleFields(stored, row.value).filter(
       (field) => !this.#layout.key.includes(field),
     );
-    return { ...row, stored: omitFields(stored, await this.#selectIgnored(stored, stale, row.value)) };
+    let kept = omitFields(stored, await this.#selectIgnored(stored, stale, row.value));
+    for (const path of this.dropped.map((field) => field.split('.'))) {
+      if (listFieldValues(row.value, path).length > 0) continue;
+      const without = parseStoredFields(toRowBytes(removeField(kept, path)));
+      const isRemoved = findDifferingPath(without, kept) !== undefined;
+      if (isRemoved && (await this.readsAs(without, row.value))) kept = without;
+    }
+    return { ...row, stored: kept };
   }
 
   /** Adds the fields of the replaced row that make no difference to this schema, neither there nor in the new row. */

@@ -157,6 +157,7 @@ describe('setMany after a batch of new rows', () => {
       indexes: { byId: ['id'] },
       version: 2,
       upgrade: (row) => ({ ...row, mail: String(row.mail).toUpperCase() }),
+      dropped: ['mail'],
     });
     await newer.prepare();
     await users.setMany(createUsers(100, 400));

@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { describe, expect, expectTypeOf, test } from 'vitest';
 import { z } from 'zod';
 import type { Bucket, QuoinError } from '../../../src/client/index.js';
-import { beforeEachWithBucket, collect, recordWarnings } from './setup.js';
+import { beforeEachWithBucket, collect } from './setup.js';
 
 const cents = z.number().transform((euros) => Math.round(euros * 100));
 const Note = z.object({ user: z.string(), id: z.int(), rank: z.int().default(0) });
@@ -31,12 +31,14 @@ const readStored = async (name: string): Promise<unknown[]> =>
 
 describe('update with fields', () => {
   const Bill = z.object({ id: z.int(), amounts: z.array(cents), tip: cents, text: z.string().optional() });
-  const openBills = () => bucket.table('bills', Bill, { key: ['id'] });
+  /** Such a schema cannot write a whole row. */
+  async function openBills(row: z.input<typeof Bill>) {
+    await bucket.table('bills', z.looseObject({ id: z.int() }), { key: ['id'] }).set(row);
+    return bucket.table('bills', Bill, { key: ['id'] });
+  }
 
   test('treats the fields as schema input even if unchanged, and transforms no other field again', async () => {
-    recordWarnings();
-    const bills = openBills();
-    await bills.set({ id: 1, amounts: [1, 2, 5], tip: 3, text: 'kept' });
+    const bills = await openBills({ id: 1, amounts: [1, 2, 5], tip: 3, text: 'kept' });
     const updated = await bills.update(1, { amounts: [50, 100, 200], text: undefined });
     expect(updated).toEqual({ id: 1, amounts: [5000, 10_000, 20_000], tip: 300, text: 'kept' });
     expect(await readStored('bills')).toEqual([{ id: 1, amounts: [50, 100, 200], tip: 3, text: 'kept' }]);
@@ -80,9 +82,7 @@ describe('update with fields', () => {
   });
 
   test('captures the fields when it is called', async () => {
-    recordWarnings();
-    const bills = openBills();
-    await bills.set({ id: 1, amounts: [], tip: 0 });
+    const bills = await openBills({ id: 1, amounts: [], tip: 0 });
     const amounts = [1];
     const updating = bills.update(1, { amounts });
     amounts.push(2);
@@ -96,24 +96,6 @@ describe('update with fields', () => {
     });
     expect(await notes.get(['ada', 1])).toEqual({ user: 'ada', id: 1, rank: 1 });
   });
-});
-
-test('a schema that would convert its output again warns with the field, and other transforms do not', async () => {
-  const warnings = recordWarnings();
-  const schema = z.object({
-    id: z.int(),
-    token: z.number().default(() => Math.random()),
-    day: z.coerce.date(),
-    mail: z.string().toLowerCase(),
-    tags: z.string().transform((text) => text.split(',')),
-    items: z.array(z.object({ price: cents })),
-  });
-  const table = bucket.table('carts', schema, { key: ['id'] });
-  for (const price of [0, 2, 3])
-    await table.set({ id: price, day: '2027-01-01', mail: 'A', tags: 'a,b', items: [{ price }] });
-  expect(warnings).toEqual([
-    expect.stringMatching(/convert the field items\.price again.*before writing, or pass fields/),
-  ]);
 });
 
 describe('page', () => {

@@ -24,16 +24,16 @@ const IDS = [0, 1, 2, 3, 4];
 const DEPLOYS = [0, 1, 2];
 const EMAILS = [...'abcdefABCDEF'];
 const TEAMS = ['red', 'blue'];
-const price = z.number().transform((euros) => Math.round(euros * 100));
+const list = z.string().transform((text) => text.split(','));
 const LEAVES: readonly [z.ZodType, unknown[]][] = [
   [z.number().default(7), [1, 2, undefined]],
-  [price, [1, 19.99, 100]],
-  [price.default(5), [2, undefined]],
-  [price.prefault(5), [2, undefined]],
+  [z.coerce.number(), [1, '19.99']],
+  [list.default(['a']), ['b', undefined]],
+  [list.prefault('a'), ['b', undefined]],
   [z.string().trim(), [' a', 'b']],
-  [z.string().transform((text) => text.split(',')), ['a,b', 'c']],
+  [list, ['a,b', 'c']],
   [z.coerce.date(), ['2020-01-01', 5]],
-  [z.union([price, z.string(), z.null()]), [3, 'free', null]],
+  [z.union([z.number(), list, z.null()]), [3, 'free', null]],
 ];
 
 function drawField(draw: Draw, depth: number): Field {
@@ -214,8 +214,6 @@ test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
       await table.rewrite();
       expect([await areIndexesTrue(code), await table.rewrite()]).toEqual([true, 0]);
     }
-    expect(warnings.filter((text) => !/changes the stored value|would convert the field/.test(text))).toEqual(
-      [],
-    );
+    expect(warnings.filter((text) => !/changes the stored value/.test(text))).toEqual([]);
   },
 );

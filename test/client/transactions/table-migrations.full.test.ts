@@ -231,6 +231,7 @@ describe('a dry run', () => {
           { field: 'home.postcode', rows: 1, samples: [1] },
           { field: 'fullName', rows: 1, samples: [2] },
         ],
+        hiddenFields: [],
         samples: { changed: [1, 2], invalid: [4], duplicates: [2] },
       });
       expect(await collect(bucket.entries())).toEqual(before);

@@ -66,11 +66,14 @@ test.each<[string, (mail: unknown) => object, string[]]>([
 test.each<[string, Upgrade, string[]]>([
   ['a misspelt source', ({ admn, mail, ...row }) => ({ isAdmin: admn, email: mail, ...row }), ['admin']],
   ['a copy that keeps its source', (row) => ({ isAdmin: row.admin, email: row.mail, ...row }), []],
-])('the preview of %s warns of the fields that stay stored but are not read', async (_, upgrade, fields) => {
+])('the preview of %s reports the fields that stay stored but are not read', async (_, upgrade, fields) => {
   const warnings = recordWarnings();
   await openBefore().setMany([0, 1].map((id) => ({ id, admin: id === 0, mail: `m${id}` })));
-  expect((await openAfter(upgrade).prepare({ dryRun: true })).lostFields).toEqual([]);
-  expect(warnings).toEqual(fields.map((field) => expect.stringContaining(`the field ${field} in 2 rows;`)));
+  expect(await openAfter(upgrade).prepare({ dryRun: true })).toMatchObject({
+    lostFields: [],
+    hiddenFields: fields.map((field) => ({ field, rows: 2 })),
+  });
+  expect(warnings).toEqual([]);
 });
 
 test.each([{ dryrun: true }, { dry_run: true }, { drRun: true }, 'dryRun', true])(

@@ -16,22 +16,21 @@ beforeEach(() => {
 afterEach(() => void vi.restoreAllMocks());
 
 const Row = z.object({ id: z.number() });
-const price = z.number().transform((euros) => Math.round(euros * 100));
+const list = z.string().transform((text) => text.split(','));
 const key = ['id'] as const;
 const SOUND = { invalid: 0, stale: 0, missing: 0, duplicates: 0 };
 const openRaw = () => bucket.table('t', z.looseObject({ id: z.number() }), { key });
 
 describe('update', () => {
   test.each<[string, z.ZodType, unknown]>([
-    ['a price', price, 19.99],
-    ['text that becomes a list', z.string().transform((text) => text.split(',')), 'a,b'],
-    ['a default before a transform', z.number().default(2).pipe(price), undefined],
-    ['a default behind a transform', price.default(2), undefined],
-    ['a sorted array', z.array(price).transform((all) => [...all].sort()), [3, 1]],
-    ['a record', z.record(z.string(), price), { a: 1, constructor: 2 }],
+    ['text that becomes a list', list, 'a,b'],
+    ['a default before a transform', list.prefault('a'), undefined],
+    ['a default behind a transform', list.default(['a']), undefined],
+    ['a sorted array', z.array(list).transform((all) => [...all].sort()), ['b', 'a']],
+    ['a record', z.record(z.string(), list), { a: 'a', constructor: 'b' }],
     ['a set', z.array(z.number()).transform((all) => new Set(all)), [1]],
-    ['renamed fields', z.object({ a: price.optional() }).transform(({ a }) => ({ b: a })), { a: 1 }],
-    ['an asynchronous transform', z.number().transform(async (number) => number + 1), 1],
+    ['renamed fields', z.object({ a: z.number() }).transform(({ a }) => ({ b: a })), { a: 1 }],
+    ['an asynchronous transform', z.string().transform(async (text) => [text]), 'a'],
   ])('leaves an untouched field unchanged: %s', async (_, field, given) => {
     const table = bucket.table('t', Row.extend({ field, stock: z.number() }), { key });
     await table.set({ id: 1, field: given, stock: 0 });
@@ -41,28 +40,63 @@ describe('update', () => {
     expect(await table.get(1)).toEqual({ ...before, stock: 2 });
   });
 
-  test('transforms a changed field, and validates the row as it will be read', async () => {
-    const Item = Row.extend({ price, min: z.number() }).refine((row) => row.price >= row.min, 'too cheap');
+  test('takes a changed field as input, and validates the row as it will be read', async () => {
+    const Item = Row.extend({ list, min: z.number() }).refine((row) => row.list.length >= row.min, 'too few');
     const table = bucket.table('t', Item, { key });
-    await table.set({ id: 1, price: 1, min: 0 });
-    expect(await table.update(1, (row) => ({ ...row, price: 2 }))).toMatchObject({ price: 200 });
-    await expect(table.update(1, (row) => ({ ...row, min: 201 }))).rejects.toThrow('too cheap');
+    await table.set({ id: 1, list: 'a', min: 0 });
+    const updated = await table.update(1, (row) => ({ ...row, list: [...row.list, 'b'].join() }));
+    expect(updated?.list).toEqual(['a', 'b']);
+    await expect(table.update(1, (row) => ({ ...row, list: 'a', min: 2 }))).rejects.toThrow('too few');
   });
 
-  test('keeps renamed fields, and computes derived ones again', async () => {
-    const Item = Row.extend({ price, count: z.number(), nick: z.string().optional() }).transform(
-      ({ nick, ...row }) => ({ ...row, name: nick, total: row.price * row.count }),
-    );
+  test('computes derived fields again', async () => {
+    const Item = Row.extend({ count: z.number() }).transform((row) => ({ ...row, total: 5 * row.count }));
     const table = bucket.table('t', Item, { key });
-    await table.set({ id: 1, price: 1, count: 1, nick: 'a' });
+    await table.set({ id: 1, count: 1 });
     for (const count of [2, 3]) await table.update(1, (row) => ({ ...row, count }));
-    expect(await table.get(1)).toEqual({ id: 1, price: 100, count: 3, name: 'a', total: 300 });
-    expect(await table.update(1, (row) => ({ ...row, nick: 'b' }))).toMatchObject({ name: 'b', price: 100 });
+    expect(await table.get(1)).toEqual({ id: 1, count: 3, total: 15 });
+  });
+
+  test.each([undefined, 'a,b'])(
+    'with a callback is rejected if the schema would ignore a renamed field (beside the list %s)',
+    async (tags) => {
+      const Item = Row.extend({ tags: list.optional(), count: z.number(), nick: z.string().optional() });
+      const table = bucket.table(
+        't',
+        Item.transform(({ nick, ...row }) => ({ ...row, name: nick })),
+        { key },
+      );
+      await table.set({ id: 1, tags, count: 1, nick: 'a' });
+      await expect(table.update(1, (row) => ({ ...row, tags, count: 2 }))).rejects.toMatchObject({
+        message: expect.stringContaining('the field name'),
+        remedy: expect.stringContaining('update(key, fields)'),
+      });
+      expect(await table.update(1, { count: 2 })).toMatchObject({ name: 'a', count: 2 });
+    },
+  );
+
+  test('does not take a new instance with other private fields for the old one', async () => {
+    class Money {
+      readonly #cents: number;
+      constructor(cents: number) {
+        this.#cents = cents;
+      }
+      get cents(): number {
+        return this.#cents;
+      }
+    }
+    const Item = Row.extend({ price: z.int().transform((cents) => new Money(cents)), count: z.int() });
+    const table = bucket.table('t', Item, { key });
+    await table.set({ id: 1, price: 500, count: 1 });
+    expect((await table.update(1, (row) => ({ ...row, count: 2 }) as never))?.price.cents).toBe(500);
+    await expect(table.update(1, (row) => ({ ...row, price: new Money(7) }) as never)).rejects.toThrow(
+      'price',
+    );
   });
 
   test('stores defaults and caught values, and no unknown field of the callback', async () => {
     const Item = Row.extend({
-      price,
+      price: z.number(),
       seed: z.number().default(Math.random),
       mode: z.literal('a').catch('a'),
     });
@@ -71,7 +105,7 @@ describe('update', () => {
     expect(await openRaw().get(1)).toEqual({ id: 1, price: 1, mode: 'a', newer: 1, seed: row!.seed });
   });
 
-  const Line = z.object({ sku: z.string(), price, count: z.number() });
+  const Line = z.object({ sku: z.string(), price: z.number(), count: z.number() });
   type Lines = z.output<typeof Line>[];
   const [a, b] = [
     { sku: 'a', price: 1, count: 1, note: 'A' },
@@ -81,6 +115,7 @@ describe('update', () => {
   test.each<[string, (lines: Lines) => Lines, object[]]>([
     ['reversed in place', (lines) => lines.reverse(), [b, a]],
     ['copied behind a new one', (lines) => [added, ...structuredClone(lines)], [added, a, b]],
+    ['changed in place', (lines) => [Object.assign(lines[1]!, { count: 5 })], [{ ...b, count: 5 }]],
     ['replaced', (lines) => [added, lines[1]!], [added, b]],
     ['filtered and changed', (lines) => [{ ...lines[1]!, count: 5 }], [{ sku: 'b', price: 2, count: 5 }]],
   ])('tracks array elements that are %s', async (_, change, lines) => {
@@ -90,21 +125,12 @@ describe('update', () => {
     expect(await openRaw().get(1)).toEqual({ id: 1, lines });
   });
 
-  describe.each<[string, (prices: number[]) => number[]]>([
-    ['sorts', (prices) => prices.toSorted((one, other) => one - other)],
-    ['filters', (prices) => prices.filter((cents) => cents > 0)],
-    ['rids of duplicates', (prices) => [...new Set(prices)]],
-  ])('an array that the schema %s', (_, arrange) => {
-    const Prices = z.array(price).transform(arrange);
-
-    test('transforms only a new element, at any depth', async () => {
-      const table = bucket.table('t', Row.extend({ top: Prices, nested: z.array(Prices) }), { key });
-      await table.set({ id: 1, top: [5, 0, 3, 3, 2], nested: [[5, 0, 3, 3, 2]] });
-      const change = (prices: number[]) => [...prices.filter((cents) => cents !== 200), 1];
-      await table.update(1, (row) => ({ id: 1, top: change(row.top), nested: row.nested.map(change) }));
-      const expected = arrange([500, 0, 300, 300, 100]);
-      expect(await table.get(1)).toEqual({ id: 1, top: expected, nested: [expected] });
-    });
+  test('removes the right element of an array that the schema sorts, and gives no element the fields of another', async () => {
+    const lines = z.array(Line).transform((all) => all.toSorted((one, other) => one.price - other.price));
+    await openRaw().set({ id: 1, lines: [b, a] });
+    const table = bucket.table('t', Row.extend({ lines }), { key });
+    await table.update(1, (row) => ({ ...row, lines: row.lines.slice(1) }));
+    expect((await openRaw().get(1))?.lines).toEqual([b]);
   });
 
   test('tracks an element whose change moves it in a sorted and filtered array', async () => {
@@ -117,16 +143,9 @@ describe('update', () => {
       return row;
     });
     expect(updated?.lines).toEqual([
-      { sku: 'b', price: 200, count: 2 },
-      { sku: 'a', price: 100, count: 3 },
+      { sku: 'b', price: 2, count: 2 },
+      { sku: 'a', price: 1, count: 3 },
     ]);
-  });
-
-  test('accepts an array that the callback has converted back to schema input', async () => {
-    const table = bucket.table('t', Row.extend({ prices: z.array(price) }), { key });
-    await table.set({ id: 1, prices: [1, 100] });
-    await table.update(1, (row) => ({ ...row, prices: row.prices.map((cents) => cents / 100) }));
-    expect((await table.get(1))?.prices).toEqual([100, 10_000]);
   });
 
   test('keeps newer nested fields, unless their object is replaced', async () => {
@@ -166,56 +185,14 @@ describe('a stored field that reads do not return', () => {
   );
 
   test('is removed from a nested object too, next to a default that cannot be stored', async () => {
-    const Plan = z.object({ price, fee: price.default(1) });
+    const Plan = z.object({ price: z.number(), tags: list.default([]) });
     const Account = z.union([
       Row.extend({ state: z.literal('active'), plan: Plan.extend({ card: z.string() }) }),
       Row.extend({ state: z.literal('erased'), plan: Plan }),
     ]);
     await openRaw().set({ id: 1, state: 'active', plan: { price: 1, card: 'a', newer: 1 } });
-    await bucket.table('t', Account, { key }).update(1, (row) => ({ ...row, state: 'erased' }));
+    await bucket.table('t', Account, { key }).update(1, (row) => ({ ...row, state: 'erased' }) as never);
     expect((await openRaw().get(1))?.plan).toEqual({ price: 1, newer: 1 });
-  });
-
-  test('is named in one warning, without its value', async () => {
-    const Secrets = Row.extend({
-      token: z
-        .string()
-        .length(6)
-        .transform((text) => btoa(text)),
-      cards: z.array(z.object({ number: z.string().transform((text) => `**** ${text.slice(-4)}`) })),
-      login: z.object({ pin: z.number() }).transform(() => ({ hasPin: true })),
-    });
-    const row = { id: 1, token: 'sesame', cards: [{ number: '4242 4242' }], login: { pin: 4242 } };
-    await bucket.table('secrets', Secrets, { key }).setMany([row, row]);
-    await bucket.json(Secrets).set('k', row);
-    expect(warnings.map((text) => text.split(' is stored')[0])).toEqual(
-      ["table 'secrets'", 'json'].flatMap((owner) =>
-        ['token', 'cards.number', 'login.pin'].map((field) => `${owner}: the field ${field}`),
-      ),
-    );
-    expect(warnings.join()).not.toMatch(/sesame|4242/);
-  });
-
-  test('is not reported for ordinary transforms', async () => {
-    const Plain = z
-      .object({
-        price,
-        mail: z.string().trim().toLowerCase(),
-        at: z.coerce.date(),
-        count: z.coerce.number(),
-        flag: z.stringbool(),
-        tags: z.array(z.string()).transform((tags) => [...tags].sort()),
-      })
-      .transform(({ mail, ...rest }) => ({ ...rest, email: mail }));
-    await bucket.json(Plain).set('k', {
-      price: 19.99,
-      mail: ' A@b ',
-      at: '2020-01-01',
-      count: '07',
-      flag: 'yes',
-      tags: ['b', 'a'],
-    });
-    expect(warnings).toEqual([]);
   });
 });
 
