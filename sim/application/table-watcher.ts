@@ -1,6 +1,6 @@
 /**
  * Keeps a copy of a table through its watch, under all faults. The copy and its position outlive the instance that watches, and the
- * next one resumes there.
+ * next one resumes there. The watcher also leaves its watch inside some commits, and resumes at that change's position.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Changes } from '../../src/client/bucket/changes.js';
@@ -12,6 +12,8 @@ import type { ApplicationWorld } from './world.js';
 const CHECKER = 'table watches';
 /** The watcher pauses before each response, so that it falls behind and costs few calls. */
 const PAUSE_MS = 200;
+/** The watcher leaves its watch after one of this many changes inside a commit. */
+const LEAVES_EVERY = 5;
 const SYNCED_WITHIN_MS = 30_000;
 
 export class TableWatcher {
@@ -20,6 +22,7 @@ export class TableWatcher {
   readonly #rows = new Map<unknown, readonly string[]>();
   readonly #delivered = new Set<string>();
   #position = '0';
+  #innerChanges = 0;
   #instance: ApplicationInstance | undefined;
 
   constructor(world: ApplicationWorld) {
@@ -30,7 +33,7 @@ export class TableWatcher {
   resume(instance: ApplicationInstance, watch: (after: string) => Changes<RowChange<UserRow>>): void {
     if (this.#instance?.isAlive === true) return;
     this.#instance = instance;
-    this.#follow(instance, watch(this.#position)).catch((error: unknown) =>
+    this.#follow(instance, watch).catch((error: unknown) =>
       instance.require(false, CHECKER, `the watch ends with ${String(error)}`),
     );
   }
@@ -45,13 +48,21 @@ export class TableWatcher {
     }
   }
 
-  async #follow(instance: ApplicationInstance, changes: Changes<RowChange<UserRow>>): Promise<void> {
+  async #follow(
+    instance: ApplicationInstance,
+    watch: (after: string) => Changes<RowChange<UserRow>>,
+  ): Promise<void> {
     let pausedAtMs = -1;
-    for await (const change of changes) {
-      if (pausedAtMs < this.#world.nowMs) await instance.sleep(PAUSE_MS);
-      pausedAtMs = this.#world.nowMs;
-      this.#apply(instance, change);
-      this.#position = change.position;
+    for (let isInsideCommit = true; isInsideCommit;) {
+      isInsideCommit = false;
+      for await (const change of watch(this.#position)) {
+        if (pausedAtMs < this.#world.nowMs) await instance.sleep(PAUSE_MS);
+        pausedAtMs = this.#world.nowMs;
+        this.#apply(instance, change);
+        this.#position = change.position;
+        isInsideCommit = !change.endsCommit && this.#innerChanges++ % LEAVES_EVERY === 0;
+        if (isInsideCommit) break;
+      }
     }
     throw new Error('no error');
   }
