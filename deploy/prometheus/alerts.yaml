@@ -154,3 +154,11 @@ groups:
         annotations:
           summary: A job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has waited for a worker for 15 minutes
           runbook: docs/operate/monitoring.md#quoinqueuestalled
+      - alert: QuoinRefusedJobs
+        expr: max by (job, bucket, queue) (quoin_queue_oldest_refused_seconds) > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: No worker has accepted a job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} for 15 minutes
+          runbook: docs/operate/monitoring.md#quoinrefusedjobs

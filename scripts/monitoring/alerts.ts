@@ -226,4 +226,13 @@ export const ALERTS: readonly Alert[] = [
       'A job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has waited for a worker for 15 minutes',
     example: { series: { [`quoin_queue_oldest_ready_seconds{${OF_QUEUE}}`]: '0+60x120' }, labels: QUEUE },
   },
+  {
+    name: 'QuoinRefusedJobs',
+    severity: 'warning',
+    query: 'max by (job, bucket, queue) (quoin_queue_oldest_refused_seconds) > 600',
+    for: '5m',
+    summary:
+      'No worker has accepted a job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} for 15 minutes',
+    example: { series: { [`quoin_queue_oldest_refused_seconds{${OF_QUEUE}}`]: '0+60x120' }, labels: QUEUE },
+  },
 ];

@@ -29,7 +29,7 @@ const MAX_BACKLOG = 10;
 /** They also pause after this many adds with an unknown outcome, since each may have added a job that the audit has to run. */
 const MAX_UNKNOWN_BACKLOG = 100;
 const DRAINED_WITHIN_MS = 45_000;
-/** This job never becomes due, so its id stays taken. */
+/** This job never becomes due, so its id stays taken, and each further `add` finds an equal job. */
 const PARKED = { id: 'parked', delayMs: 86_400_000 };
 /** The lists to which the transactions of `add` and of `complete` write. */
 const [ADDED, COMPLETED] = ['app:added', 'app:completed'];

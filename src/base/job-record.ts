@@ -20,7 +20,16 @@ export interface JobFailure {
   readonly details?: string;
 }
 
+/** What is known about a job that waits. A start drops it, and so does each write of a client before 0.10. */
+export interface JobNotes {
+  /** The delay that `add` was given, if there was one. */
+  readonly delayMs?: number | undefined;
+  /** Set if the last worker that has taken the job does not accept its value. It is the last field, where the metrics look for it. */
+  readonly isRefused?: true | undefined;
+}
+
 export type JobRecord = JobContent &
+  JobNotes &
   (
     | { readonly state: 'ready'; readonly ticket: string; readonly isStarted?: boolean }
     | { readonly state: 'delayed'; readonly dueMs: number }

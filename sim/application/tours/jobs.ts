@@ -35,7 +35,7 @@ async function changeStates(tour: Tour): Promise<void> {
   const worker = queue.work(
     async ({ id }) => {
       if (id === 'bad') failJob();
-      running = await Promise.all([queue.get(id), queue.counts(), queue.add('', { id })]);
+      running = await Promise.all([queue.get(id), queue.counts(), catchCode(queue.add('', { id }))]);
     },
     { onError: (_error, id) => void errors.push(id) },
   );
@@ -44,12 +44,13 @@ async function changeStates(tour: Tour): Promise<void> {
   tour.expect('a running job, the counts and its id', running, [
     { id: 'good', state: 'running', value: '', raw: '""', attempts: 1 },
     { ready: 1, running: 1, delayed: 1, dead: 0 },
-    undefined,
+    'CONDITION_FAILED',
   ]);
   await worker.stop();
   tour.expect('the calls of onError', errors, ['bad']);
   tour.expect('the counts', await queue.counts(), { ready: 0, running: 0, delayed: 1, dead: 1 });
-  tour.expect('the id of a dead job', await queue.add('', { id: 'bad' }), undefined);
+  tour.expect('the id of a dead job', await catchCode(queue.add('', { id: 'bad' })), 'CONDITION_FAILED');
+  tour.expect('a job that keeps the dead one', await queue.add('', { id: 'bad', replace: false }), undefined);
   tour.expect('the id of a completed job', await queue.add('', { id: 'good' }), 'good');
   await queue.retry('bad');
   await queue.delete('later');

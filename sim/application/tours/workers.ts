@@ -8,7 +8,8 @@ const MINUTE_MS = 60_000;
 const LEASE_MS = 30_000;
 const STOP_WAIT_MS = 30_000;
 const RELEASE_WAIT_MS = 1000;
-const OFFERED_EVERY_MS = 5000;
+const FIRST_PAUSE_MS = 5000;
+const LONGEST_PAUSE_MS = 10 * MINUTE_MS;
 
 type Queue = JobQueue<string, string>;
 
@@ -47,21 +48,24 @@ async function awaitNewerWorker(tour: Tour): Promise<void> {
   await bucket.queue(name, ANY_JOB).add('invalid', { id: 'job' });
   const queue = bucket.queue(name, VALID_JOB, { attempts: 1 });
   const worker = queue.work(() => {});
-  tour.expect('the offers', await listPauses(tour, queue, worker, 2), [OFFERED_EVERY_MS, OFFERED_EVERY_MS]);
+  tour.expect('the offers', await listPauses(tour, queue, worker, 2), [FIRST_PAUSE_MS, FIRST_PAUSE_MS]);
   tour.expect('the warnings within a minute', tour.warnings.length, 1);
   tour.clock.advance(MINUTE_MS);
   await worker.idle();
   await worker.stop();
   tour.expect('the warnings after a minute', tour.warnings.length, 2);
   let errors = 0;
-  tour.clock.advance(OFFERED_EVERY_MS);
-  await listPauses(
-    tour,
-    queue,
-    queue.work(() => {}, { onError: () => void errors++ }),
-    2,
-  );
+  tour.clock.advance(HOUR_MS);
+  const listening = queue.work(() => {}, { onError: () => void errors++ });
+  tour.expect('the offers after an hour', await listPauses(tour, queue, listening, 2), [
+    LONGEST_PAUSE_MS,
+    LONGEST_PAUSE_MS,
+  ]);
+  await listening.stop();
   tour.expect('the calls of onError, and the warnings', [errors, tour.warnings.length], [2, 2]);
+  const newer = bucket.queue(name, ANY_JOB);
+  await newer.work(() => {}).idle();
+  tour.expect('the job after a newer worker has started', await newer.get('job'), undefined);
 }
 
 /** Resolves when a worker runs a job whose handler never ends. */

@@ -90,8 +90,8 @@ export const JOB_MUTATIONS: readonly Mutation[] = [
           JobStore.prototype,
           'release',
           (original) =>
-            function (this: JobStore, attempt, delayMs) {
-              return original.call(this, { ...attempt, attempts: attempt.attempts + 1 }, delayMs);
+            function (this: JobStore, attempt) {
+              return original.call(this, { ...attempt, attempts: attempt.attempts + 1 });
             },
         ),
     },
@@ -110,8 +110,8 @@ export const JOB_MUTATIONS: readonly Mutation[] = [
           JobStore.prototype,
           'schedule',
           (original) =>
-            function (this: JobStore, buffer, id, job, delayMs) {
-              original.call(this, buffer, id, job, job.attempts === 0 ? delayMs >> 1 : delayMs);
+            function (this: JobStore, buffer, id, job, delayMs, notes) {
+              original.call(this, buffer, id, job, job.attempts === 0 ? delayMs >> 1 : delayMs, notes);
             },
         ),
     },

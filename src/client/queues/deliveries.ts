@@ -10,11 +10,11 @@
 import { type JobRecord, WORKER_CONSUMER, WORKER_GROUP } from '../../base/job-record.js';
 import { CollectionKey } from '../collections/collection-key.js';
 import { decodeListReply, decodeTextReply } from '../collections/command.js';
-import type { StreamEntry } from '../collections/stream-types.js';
 import { ATTEMPTS_PER_LEASE } from '../locks/renewals.js';
 import { checkStructureBucket } from '../transactions/structures.js';
 import type { JobAttempt, JobDelivery, JobStore } from './job-store.js';
 import type { JobPolicy } from './options.js';
+import { OutdatedDeliveries, toJobDelivery } from './outdated-deliveries.js';
 import { TakeJobsCommand } from './take-command.js';
 
 const CLAIMS_PER_LEASE = 2;
@@ -29,10 +29,6 @@ interface FetchOrder {
   readonly isNewFirst: boolean;
 }
 
-function toJobDelivery({ id: entryId, fields: { id = '', ticket = '' } }: StreamEntry): JobDelivery {
-  return { entryId, id, ticket };
-}
-
 function isSuspect(job: JobRecord | undefined, { ticket }: JobDelivery, { attempts }: JobPolicy): boolean {
   if (job?.state !== 'ready' || job.ticket !== ticket || job.isStarted !== true) return false;
   return job.attempts < attempts && job.attempts + 1 >= Math.min(attempts, FIRST_SUSPECT_ATTEMPT);
@@ -43,6 +39,7 @@ export class JobDeliveries {
   readonly #closing: AbortSignal | undefined;
   readonly #ready: CollectionKey;
   readonly #command: TakeJobsCommand;
+  readonly #outdated: OutdatedDeliveries;
   #hasGroup = false;
   #claimAtMs = 0;
   /** Whether the last claim has left deliveries whose lease has ended. */
@@ -52,6 +49,7 @@ export class JobDeliveries {
     this.#jobs = jobs;
     this.#closing = closing;
     this.#command = new TakeJobsCommand(jobs, closing);
+    this.#outdated = new OutdatedDeliveries(jobs, closing);
     this.#ready = new CollectionKey(jobs.bucket, jobs.toKey('ready'));
   }
 
@@ -88,6 +86,11 @@ export class JobDeliveries {
       this.#hasGroup = false;
       throw error;
     }
+  }
+
+  /** Returns undefined if the delivery leads to no attempt. */
+  start(delivery: JobDelivery): Promise<JobAttempt | undefined> {
+    return this.#jobs.start(delivery, () => this.#outdated.remove(delivery));
   }
 
   /** Completes a job without further writes, together with the next take if there is one. */

@@ -6,9 +6,9 @@ import type { JobDeliveries } from './deliveries.js';
 import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
 import { explainLostJob, type JobAttempt, type JobDelivery, type JobStore } from './job-store.js';
 import { isPermanentJobError } from './permanent-job-error.js';
+import { refuseJob } from './refused-jobs.js';
 import type { RunningJob } from './types.js';
 
-const INVALID_JOB_DELAY_MS = 5000;
 const INVALID_JOB_ADVICE = "; with whenInvalid: 'wait', such a job waits for a worker with a newer schema";
 
 /** It never throws. `isWaiting` says that the job has not failed, but waits for a newer worker. */
@@ -80,7 +80,7 @@ export class JobExecution<Value> {
     const { jobs, decode, report } = this.#handling;
     const { signal } = this.#interruption;
     if (mayStart !== undefined && (!(await mayStart) || signal.aborted)) return;
-    const attempt = await jobs.start(this.delivery);
+    const attempt = await this.#deliveries.start(this.delivery);
     if (attempt === undefined) return;
     invariant(attempt.attempts <= jobs.policy.attempts, 'a job starts only if it has an attempt left');
     this.#attempt = attempt;
@@ -93,7 +93,7 @@ export class JobExecution<Value> {
       await unlessAborted(this.#handle(attempt, value), signal);
     } catch (error) {
       this.#cancelTimeout?.();
-      if (this.#isStopped) return await jobs.release(attempt, 0);
+      if (this.#isStopped) return await jobs.release(attempt);
       if (!isDecoded && !signal.aborted) return await this.#rejectInvalid(attempt, error);
       if (this.#timeout?.aborted === true && (await this.#hasCompleted())) return;
       report(error, attempt.id);
@@ -131,7 +131,7 @@ export class JobExecution<Value> {
     const { jobs, report } = this.#handling;
     const isWaiting = jobs.policy.whenInvalid === 'wait';
     report(error, attempt.id, isWaiting);
-    if (isWaiting) return jobs.release(attempt, INVALID_JOB_DELAY_MS);
+    if (isWaiting) return refuseJob(jobs, attempt);
     const message = describeJobFailure(error).error.slice(0, MAX_ERROR_LENGTH - INVALID_JOB_ADVICE.length);
     return jobs.markDead(attempt, { error: message + INVALID_JOB_ADVICE });
   }

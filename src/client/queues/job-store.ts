@@ -5,6 +5,7 @@
  *   queue:NAME:ready     a stream with a *delivery* for each job that may run. Its consumer group holds the leases
  *   queue:NAME:delayed   a sorted set of ids, by the time at which they are due
  *   queue:NAME:dead      a sorted set of ids, by the time of their last failure
+ *   queue:NAME:refused   a sorted set of ids, by the time since which no worker has accepted them (`refused-jobs.ts`)
  *   queue:NAME:wake      a stream of one entry, which wakes the workers when a job is delayed
  *
  * Invariants:
@@ -18,6 +19,7 @@ import {
   isJobRecord,
   type JobContent,
   type JobFailure,
+  type JobNotes,
   type JobRecord,
   parseJobRecord,
   toCorruptJob,
@@ -61,6 +63,26 @@ export function explainLostJob(id: string): QuoinError {
   );
 }
 
+/** Large jobs may not fit into one commit. */
+async function splitIfTooLarge<Id>(
+  ids: readonly Id[],
+  commit: (ids: readonly Id[]) => Promise<void>,
+): Promise<void> {
+  try {
+    await commit(ids);
+  } catch (error) {
+    if (ids.length === 1 || !hasErrorCode(error, 'REQUEST_TOO_LARGE')) throw error;
+    for (const id of ids) await commit([id]);
+  }
+}
+
+export function isCurrentDelivery(
+  { ticket }: JobDelivery,
+  job: JobRecord | undefined,
+): job is JobRecord & { readonly state: 'ready' } {
+  return job?.state === 'ready' && job.ticket === ticket;
+}
+
 export class JobStore {
   readonly bucket: StructureBucket;
   readonly name: string;
@@ -75,7 +97,7 @@ export class JobStore {
     this.#options = options;
   }
 
-  toKey(part: 'ready' | 'delayed' | 'dead' | 'wake' | `job:${string}`): string {
+  toKey(part: 'ready' | 'delayed' | 'dead' | 'refused' | 'wake' | `job:${string}`): string {
     return `queue:${this.name}:${part}`;
   }
 
@@ -111,40 +133,42 @@ export class JobStore {
   }
 
   /** Makes a job ready, or delays it. */
-  schedule(buffer: TransactionBuffer, id: string, { raw, attempts }: JobContent, delayMs: number): void {
+  schedule(
+    buffer: TransactionBuffer,
+    id: string,
+    { raw, attempts }: JobContent,
+    delayMs: number,
+    given: JobNotes = {},
+  ): void {
     invariant(delayMs >= 0, 'a delay is not negative');
+    const notes = { delayMs: given.delayMs, isRefused: given.isRefused };
     if (delayMs === 0) {
       const ticket = this.bucket.clock.runtime.createUniqueId();
-      this.#save(buffer, id, { raw, attempts, state: 'ready', ticket });
+      this.#save(buffer, id, { raw, attempts, state: 'ready', ticket, ...notes });
       buffer.addCommand(this.toKey('ready'), 'XADD', ['*', 'id', id, 'ticket', ticket]);
       return;
     }
     const dueMs = this.bucket.clock.wallMs() + delayMs;
-    this.#save(buffer, id, { raw, attempts, state: 'delayed', dueMs });
+    this.#save(buffer, id, { raw, attempts, state: 'delayed', dueMs, ...notes });
     buffer.addCommand(this.toKey('delayed'), 'ZADD', [String(dueMs), id]);
     buffer.addCommand(this.toKey('wake'), 'XADD', ['MAXLEN', '1', '*', 'id', id]);
   }
 
   /** Makes delayed jobs ready. It reads only their own keys, so adding other jobs does not conflict with it. */
-  async promote(ids: readonly Buffer[]): Promise<void> {
-    try {
-      await this.#promoteTogether(ids);
-    } catch (error) {
-      if (ids.length === 1 || !hasErrorCode(error, 'REQUEST_TOO_LARGE')) throw error;
-      for (const id of ids) await this.#promoteTogether([id]);
-    }
+  promote(ids: readonly Buffer[]): Promise<void> {
+    return splitIfTooLarge(ids, (part) => this.#promoteTogether(part));
   }
 
   /** No id stays due, whatever its key holds, or the workers would promote it forever. */
   #promoteTogether(members: readonly Buffer[]): Promise<void> {
     return this.#transact(async (buffer) => {
-      const jobs = await Promise.all(members.map((member) => this.#load(buffer, member.toString('utf8'))));
+      const jobs = await Promise.all(members.map((member) => this.load(buffer, member.toString('utf8'))));
       for (const [at, member] of members.entries()) {
         const [id, job] = [member.toString('utf8'), jobs[at]];
         buffer.addCommand(this.toKey('delayed'), 'ZREM', [member]);
         if (job?.state === 'dead') this.#listAsDead(buffer, id);
         if (job?.state !== 'delayed') continue;
-        if (job.dueMs <= this.bucket.clock.wallMs()) this.schedule(buffer, id, job, 0);
+        if (job.dueMs <= this.bucket.clock.wallMs()) this.schedule(buffer, id, job, 0, job);
         else buffer.addCommand(this.toKey('delayed'), 'ZADD', [String(job.dueMs), id]);
       }
     });
@@ -152,19 +176,16 @@ export class JobStore {
 
   /**
    * Starts a job that was claimed, or that its take has not started. Returns undefined if the delivery is outdated, or the job has
-   * no attempt left.
+   * no attempt left. `onOutdated` must discard the delivery.
    */
-  async start(delivery: JobDelivery | JobAttempt): Promise<JobAttempt | undefined> {
+  async start(
+    delivery: JobDelivery | JobAttempt,
+    onOutdated = (): Promise<void> => this.discard([delivery]),
+  ): Promise<JobAttempt | undefined> {
     if ('version' in delivery) return delivery;
     const { job, version: expected } = await this.read(delivery.id);
-    if (job?.state !== 'ready' || job.ticket !== delivery.ticket) {
-      await this.#transact(async (buffer) => {
-        const current = await this.#load(buffer, delivery.id);
-        // A restore may have brought the job and its delivery back since the first read.
-        if (current?.state === 'ready' && current.ticket === delivery.ticket) return;
-        this.#acknowledge(buffer, delivery);
-        if (current?.state === 'dead') this.#listAsDead(buffer, delivery.id);
-      });
+    if (!isCurrentDelivery(delivery, job)) {
+      await onOutdated();
       return undefined;
     }
     // Another worker has started the job since this one got the delivery, which must therefore stay.
@@ -173,7 +194,8 @@ export class JobStore {
       await this.markDead({ ...delivery, ...job, version: expected }, LOST_LEASE);
       return undefined;
     }
-    const started = { ...job, attempts: job.attempts + 1, isStarted: true };
+    const { raw, state, ticket } = job;
+    const started = { raw, attempts: job.attempts + 1, state, ticket, isStarted: true };
     const version = await this.bucket.compareAndSet(
       this.toKey(`job:${delivery.id}`),
       expected,
@@ -181,6 +203,19 @@ export class JobStore {
       { ...this.#options, ttlMs: Number.POSITIVE_INFINITY },
     );
     return version === undefined ? undefined : { ...delivery, ...started, version };
+  }
+
+  /** Removes deliveries that were outdated. A restore may have brought a job and its delivery back since, so it checks them again. */
+  discard(deliveries: readonly JobDelivery[]): Promise<void> {
+    return this.#transact(async (buffer) => {
+      const discardForJob = async ([id, ofJob]: [string, JobDelivery[]]): Promise<JobDelivery[]> => {
+        const job = await this.load(buffer, id);
+        if (job?.state === 'dead') this.#listAsDead(buffer, id);
+        return ofJob.filter((delivery) => !isCurrentDelivery(delivery, job));
+      };
+      const outdated = await Promise.all([...Map.groupBy(deliveries, ({ id }) => id)].map(discardForJob));
+      this.#acknowledge(buffer, outdated.flat());
+    });
   }
 
   async isCurrent({ id, version }: JobAttempt): Promise<boolean> {
@@ -211,8 +246,39 @@ export class JobStore {
   }
 
   /** Returns a job to the queue without counting the attempt. */
-  release(attempt: JobAttempt, delayMs: number): Promise<void> {
-    return this.#reschedule({ ...attempt, attempts: attempt.attempts - 1 }, delayMs);
+  release(attempt: JobAttempt): Promise<void> {
+    return this.#reschedule({ ...attempt, attempts: attempt.attempts - 1 }, 0);
+  }
+
+  /** Like `release`, for a job whose value the worker does not accept. */
+  refuse(attempt: JobAttempt, pauseMs: number): Promise<void> {
+    const { id, raw, attempts } = attempt;
+    return this.#transact(async (buffer) => {
+      if (!(await this.#end(buffer, attempt))) return;
+      this.schedule(buffer, id, { raw, attempts: attempts - 1 }, pauseMs, { isRefused: true });
+      buffer.addCommand(this.toKey('refused'), 'ZADD', ['NX', String(this.bucket.clock.wallMs()), id]);
+    });
+  }
+
+  /** Returns the time since which no worker has accepted a job. */
+  readRefusalMs(id: string): Promise<number | undefined> {
+    return this.bucket.sortedSet(this.toKey('refused')).score(id, { signal: this.#options.signal });
+  }
+
+  /** Removes ids from the refused ones, and makes their jobs ready if they pause after a refusal. */
+  endRefusals(ids: readonly string[]): Promise<void> {
+    return splitIfTooLarge(ids, (part) =>
+      this.#transact(async (buffer) => {
+        const jobs = await Promise.all(part.map((id) => this.load(buffer, id)));
+        buffer.addCommand(this.toKey('refused'), 'ZREM', part);
+        for (const [at, id] of part.entries()) {
+          const job = jobs[at];
+          if (job?.state !== 'delayed' || job.isRefused !== true) continue;
+          buffer.addCommand(this.toKey('delayed'), 'ZREM', [id]);
+          this.schedule(buffer, id, job, 0);
+        }
+      }),
+    );
   }
 
   markDead(attempt: JobAttempt, failure: JobFailure): Promise<void> {
@@ -226,7 +292,7 @@ export class JobStore {
 
   retry(id: string): Promise<boolean> {
     return this.#transact(async (buffer) => {
-      const job = await this.#load(buffer, id);
+      const job = await this.load(buffer, id);
       if (job?.state !== 'dead') return false;
       buffer.addCommand(this.toKey('dead'), 'ZREM', [id]);
       this.schedule(buffer, id, { raw: job.raw, attempts: 0 }, 0);
@@ -238,11 +304,12 @@ export class JobStore {
     return this.#transact((buffer) => this.remove(buffer, id));
   }
 
-  /** The delivery of a ready job stays, until a worker finds it outdated. */
+  /** The delivery of a ready job stays, until a worker finds it outdated (`outdated-deliveries.ts`). */
   async remove(buffer: TransactionBuffer, id: string): Promise<boolean> {
-    const job = await this.#load(buffer, id);
+    const job = await this.load(buffer, id);
     if (job === undefined) return false;
     if (job.state !== 'ready') buffer.addCommand(this.toKey(job.state), 'ZREM', [id]);
+    if (job.isRefused === true) buffer.addCommand(this.toKey('refused'), 'ZREM', [id]);
     buffer.delete(this.toKey(`job:${id}`));
     return true;
   }
@@ -259,17 +326,18 @@ export class JobStore {
     const isCurrent = entry?.version === attempt.version;
     const successor = isCurrent || entry === undefined ? undefined : parseJobRecord(entry.value);
     if (successor?.state === 'dead') this.#listAsDead(buffer, attempt.id);
-    if (successor?.state !== 'ready' || successor.ticket !== attempt.ticket)
-      this.#acknowledge(buffer, attempt);
+    if (!isCurrentDelivery(attempt, successor)) this.#acknowledge(buffer, [attempt]);
     return isCurrent;
   }
 
-  #acknowledge(buffer: TransactionBuffer, { entryId }: JobDelivery): void {
-    buffer.addCommand(this.toKey('ready'), 'XACK', [WORKER_GROUP, entryId]);
-    buffer.addCommand(this.toKey('ready'), 'XDEL', [entryId]);
+  #acknowledge(buffer: TransactionBuffer, deliveries: readonly JobDelivery[]): void {
+    if (deliveries.length === 0) return;
+    const entryIds = deliveries.map(({ entryId }) => entryId);
+    buffer.addCommand(this.toKey('ready'), 'XACK', [WORKER_GROUP, ...entryIds]);
+    buffer.addCommand(this.toKey('ready'), 'XDEL', entryIds);
   }
 
-  async #load(buffer: TransactionBuffer, id: string): Promise<JobRecord | undefined> {
+  async load(buffer: TransactionBuffer, id: string): Promise<JobRecord | undefined> {
     const key = this.toKey(`job:${id}`);
     try {
       const entry = await buffer.read(key);

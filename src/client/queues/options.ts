@@ -83,7 +83,9 @@ export function parseJobDelay(options: AddJobOptions | undefined): number {
   return parseDuration('delayMs', options?.delayMs ?? 0);
 }
 
-export function parseJobReplacement(options: AddJobOptions | undefined): boolean {
+/** Returns undefined if the caller has not chosen. */
+export function parseJobReplacement(options: AddJobOptions | undefined): boolean | undefined {
+  if ((options?.replace ?? undefined) === undefined) return undefined;
   const replaces = parseFlag('replace', options?.replace);
   if (!replaces || options?.id !== undefined) return replaces;
   throw new QuoinError('WRONG_ARGUMENTS', 'replace needs the id of the job that it replaces');

@@ -28,6 +28,7 @@ import {
   parseJobStates,
 } from './options.js';
 import type { AddJobOptions, TransactionQueue } from './producer.js';
+import { checkRepeatedJob } from './taken-ids.js';
 import type {
   DeadJob,
   JobCounts,
@@ -121,9 +122,14 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
       const raw = await encoding;
       if (!this.#isBucketChecked) await checkStructureBucket(this.#jobs.bucket, 'queue', buffer.signal);
       this.#isBucketChecked = true;
-      if (replaces) await this.#jobs.remove(buffer, id);
-      else if (givenId !== undefined && (await buffer.has(key))) return undefined;
-      this.#jobs.schedule(buffer, id, { raw, attempts: 0 }, delayMs);
+      if (replaces === true) await this.#jobs.remove(buffer, id);
+      else if (givenId !== undefined && (await buffer.has(key))) {
+        const earlier = replaces === false ? undefined : await this.#jobs.load(buffer, id);
+        if (earlier !== undefined)
+          checkRepeatedJob(this.name, earlier, { id, raw, delayMs }, this.#jobs.bucket.clock.wallMs());
+        return undefined;
+      }
+      this.#jobs.schedule(buffer, id, { raw, attempts: 0 }, delayMs, delayMs === 0 ? {} : { delayMs });
       return id;
     };
   }

@@ -14,8 +14,8 @@ export interface QueueOptions extends Pick<JsonOptions, 'codec' | 'upgrade'> {
   /** An attempt fails, and its `signal` is aborted, when its handler has run for this many milliseconds. Default: no limit. */
   readonly timeoutMs?: number | undefined;
   /**
-   * What a worker does with a job that misses its schema. With `wait`, the job keeps its attempts and is offered again every 5 s,
-   * until a worker with a newer schema takes it. Default: `wait`.
+   * What a worker does with a job that misses its schema. With `wait`, the job keeps its attempts and is offered again after a pause that
+   * grows from 5 s to 10 minutes. A worker that starts with a newer schema takes it at once. Default: `wait`.
    */
   readonly whenInvalid?: 'dead' | 'wait';
 }

@@ -1,6 +1,6 @@
 /**
- * A worker of a queue. Its loops take deliveries, promote delayed jobs that are due, renew leases, and look for lost jobs. Leases
- * only avoid repeated work: versions decide which attempt counts.
+ * A worker of a queue. Its loops take deliveries, promote delayed jobs that are due, review refused jobs, renew leases, and look for
+ * lost jobs. Leases only avoid repeated work: versions decide which attempt counts.
  *
  * A suspect (`deliveries.ts`) runs alone, so that a crash costs no other job its attempts. It waits one lease at most for the
  * running jobs, and keeps others out for one lease more: any job may take hours, or wait for another. After that it is an ordinary job.
@@ -23,12 +23,14 @@ import { JobDeliveries } from './deliveries.js';
 import { JobExecution, type JobHandling } from './execution.js';
 import type { JobDelivery, JobStore } from './job-store.js';
 import { parseStopWait } from './options.js';
+import { RefusalReviews } from './refused-jobs.js';
 import { SuspectRounds, type TakePlan } from './suspect-rounds.js';
 import type { QueueWorker } from './types.js';
 
 const PROMOTED_JOBS = 100;
 /** A random pause up to this long lets one worker promote a job before the others try, and bounds the rate of wake-ups. */
 const PROMOTION_JITTER_MS = 100;
+const REVIEW_EVERY_MS = 30_000;
 const TRANSIENT_PAUSE_MS = 100;
 const ERROR_PAUSE_MS = 1000;
 /** After its `waitMs`, `stop` gives up on a store that has taken back no job for this long. */
@@ -54,6 +56,7 @@ export class JobWorker<Value> implements QueueWorker {
   readonly #forgetClosing: (() => void) | undefined;
   readonly #deliveries: JobDeliveries;
   readonly #rounds: SuspectRounds;
+  readonly #reviews: RefusalReviews;
   /** The running jobs, by the ids of their entries. */
   readonly #running = new Map<string, JobExecution<Value>>();
   /** These jobs have outlasted the wait of a suspect. Later ones skip them, or a job that awaits many would wait a lease for each. */
@@ -79,8 +82,10 @@ export class JobWorker<Value> implements QueueWorker {
     this.#forgetClosing = closing && onAbort(closing, () => this.#halt());
     this.#deliveries = new JobDeliveries(jobs, closing);
     this.#rounds = new SuspectRounds(jobs.policy.leaseMs);
+    this.#reviews = new RefusalReviews(jobs, handling.decode, this.#stopping.signal, closing);
     void this.#repeat(this.#stopping.signal, (signal) => this.#takeOrWait(signal));
     void this.#repeat(this.#stopping.signal, (signal) => this.#promoteAndWait(signal));
+    void this.#repeat(this.#stopping.signal, (signal) => this.#reviewRefusals(signal));
     void this.#repeat(this.#halting.signal, (signal) => this.#waitAndVerify(signal));
     this.#startRenewals();
   }
@@ -90,6 +95,7 @@ export class JobWorker<Value> implements QueueWorker {
       const before = this.#takenCount;
       await this.#drain();
       if (this.#stopping.signal.aborted) return;
+      await this.#reviews.reviewOnce();
       await this.#promoteDue();
       await this.#take(true);
       if (this.#takenCount === before) return;
@@ -268,6 +274,12 @@ export class JobWorker<Value> implements QueueWorker {
     );
     const { runtime } = this.#clock;
     await sleepOn(runtime, runtime.random() * PROMOTION_JITTER_MS, signal);
+  }
+
+  async #reviewRefusals(signal: AbortSignal): Promise<void> {
+    await this.#reviews.reviewOnce();
+    await sleepOn(this.#clock, REVIEW_EVERY_MS, signal);
+    if (!signal.aborted) await this.#reviews.reviewOldest();
   }
 
   /** The renewals do not wait for these reads, which may be as slow as writes. */

@@ -21,8 +21,9 @@ const GETRANGE = registeredCommand('getrange');
 const GROUP = Buffer.from(WORKER_GROUP);
 const QUEUE_KEYS = toKeyRange({ prefix: Buffer.from('queue:') });
 const QUEUE_KEY = /^queue:([\w.-]{1,64}):/;
-/** The ticket follows the value in a job's record, so a large job need not be read whole. */
+/** The ticket and the mark of a refusal follow the value in a job's record, so a large job need not be read whole. */
 const RECORD_END = [Buffer.from('-128'), Buffer.from('-1')];
+const REFUSED_END = '"isRefused":true}';
 
 export interface QueueStatistics {
   readonly bucket: string;
@@ -30,6 +31,8 @@ export interface QueueStatistics {
   readonly jobs: Readonly<Record<'ready' | 'running' | 'delayed' | 'dead', number>>;
   /** For how long the oldest job that may start has waited, or 0 if there is none. */
   readonly oldestReadyMs: number;
+  /** For how long no worker has accepted the oldest job that misses their schema, or 0 if there is none. */
+  readonly oldestRefusedMs: number;
 }
 
 export interface QueueReport {
@@ -49,6 +52,7 @@ interface FoundQueue extends LocalBucket {
   readonly lastDeliveredId: StreamId;
   readonly firstPending: PendingEntry | undefined;
   readonly firstDueMs: number;
+  readonly hasRefusals: boolean;
 }
 
 const toKey = (name: string, part: string): Buffer => Buffer.from(`queue:${name}:${part}`);
@@ -98,6 +102,7 @@ function findQueue(local: LocalBucket, name: string): FoundQueue | undefined {
       lastDeliveredId: group?.lastId ?? 0n,
       firstPending: group?.pendingRange(0n, MAX_ID, 1)[0],
       firstDueMs: delayed?.members(delayed.spanOfRanks(0, 0))[0]?.score ?? Number.POSITIVE_INFINITY,
+      hasRefusals: keyspace.find(toKey(name, 'refused')) !== undefined,
     };
   });
 }
@@ -123,9 +128,15 @@ function findQueues(buckets: readonly LocalBucket[]): { found: FoundQueue[]; isT
   return { found, isTruncated: false };
 }
 
+/** Returns empty text if the key holds no string. */
+function readRecordEnd({ name, machine, bucket }: FoundQueue, id: string): string {
+  const end = machine.read(GETRANGE, bucket.id, [toKey(name, `job:${id}`), ...RECORD_END], machine.logTimeMs);
+  return Buffer.isBuffer(end) ? end.toString() : '';
+}
+
 /** Reads the first delivery from an id on. That of a deleted or replaced job stays until a worker reaches it, but is not current. */
 function readDelivery(queue: FoundQueue, fromId: StreamId): { id: StreamId; isCurrent: boolean } | undefined {
-  const { name, machine, bucket } = queue;
+  const { name } = queue;
   const entry = probe(
     queue,
     (keyspace) => Stream.find(keyspace, toKey(name, 'ready'))?.range(fromId, MAX_ID, 1)[0],
@@ -134,8 +145,7 @@ function readDelivery(queue: FoundQueue, fromId: StreamId): { id: StreamId; isCu
   const [, id = '', , ticket = ''] = entry.fields.map((field) =>
     field.toString('utf8', 0, LIMITS.maxJobIdBytes),
   );
-  const end = machine.read(GETRANGE, bucket.id, [toKey(name, `job:${id}`), ...RECORD_END], machine.logTimeMs);
-  return { id: entry.id, isCurrent: Buffer.isBuffer(end) && end.includes(`"ticket":"${ticket}"`) };
+  return { id: entry.id, isCurrent: readRecordEnd(queue, id).includes(`"ticket":"${ticket}"`) };
 }
 
 /** After `maxSkipped` deliveries that are not current, the next one counts. */
@@ -146,6 +156,20 @@ function findFirstReadyMs(queue: FoundQueue, maxSkipped: number): number {
     if (delivery === undefined) break;
     if (skipped >= maxSkipped || delivery.isCurrent) return Number(getIdMs(delivery.id));
     afterId = delivery.id;
+  }
+  return Number.POSITIVE_INFINITY;
+}
+
+/** An id stays in the set for a while after a worker has accepted its job. After `maxSkipped` of those, the next one counts. */
+function findFirstRefusalMs(queue: FoundQueue, maxSkipped: number): number {
+  for (let skipped = 0; queue.hasRefusals; skipped++) {
+    const first = probe(queue, (keyspace) => {
+      const refused = SortedSet.find(keyspace, toKey(queue.name, 'refused'));
+      return refused?.members(refused.spanOfRanks(skipped, skipped))[0];
+    });
+    if (first === undefined) break;
+    const id = first.member.toString('utf8', 0, LIMITS.maxJobIdBytes);
+    if (skipped >= maxSkipped || readRecordEnd(queue, id).endsWith(REFUSED_END)) return first.score;
   }
   return Number.POSITIVE_INFINITY;
 }
@@ -166,6 +190,8 @@ export function measureQueues(
 ): QueueReport {
   const { found, isTruncated } = findQueues(buckets);
   const maxSkipped = LIMITS.maxQueueMetricLookups / found.filter(({ jobs }) => jobs.ready > 0).length;
+  const maxSkippedRefusals =
+    LIMITS.maxQueueMetricLookups / found.filter(({ hasRefusals }) => hasRefusals).length;
   const queues = found.map((queue) => {
     const { bucket, name, jobs, firstDueMs } = queue;
     // Only workers promote delayed jobs, so an overdue one counts as ready.
@@ -175,6 +201,7 @@ export function measureQueues(
       queue: name,
       jobs,
       oldestReadyMs: Math.max(wallMs - sinceMs, measureAbandonedMs(queue, clusterMs)),
+      oldestRefusedMs: Math.max(0, wallMs - findFirstRefusalMs(queue, maxSkippedRefusals)),
     };
   });
   return { queues, isTruncated };

@@ -67,7 +67,7 @@ test('an attempt whose job was claimed can neither complete, fail nor release it
   await expect(jobs.complete(former, () => undefined)).rejects.toMatchObject({ code: 'LOCK_LOST' });
   await jobs.fail(former, { error: 'late' });
   await jobs.markDead(former, { error: 'late' });
-  await jobs.release(former, 0);
+  await jobs.release(former);
   expect(await queue.get('a')).toMatchObject({ state: 'running', attempts: 2 });
   await jobs.complete(successor, () => undefined);
   expect(await queue.get('a')).toBeUndefined();
@@ -226,7 +226,7 @@ test('the attempt of a replaced job ends only its own delivery', async () => {
   await expect(deliveries.complete(former)).rejects.toMatchObject({ code: 'LOCK_LOST' });
   await jobs.fail(former, { error: 'late' });
   await jobs.markDead(former, { error: 'late' });
-  await jobs.release(former, 0);
+  await jobs.release(former);
   await deliveries.renew([former.entryId], NEVER);
   expect(await jobs.isCurrent(successor)).toBe(true);
   expect(await queue.counts()).toEqual({ ready: 0, running: 1, delayed: 0, dead: 0 });

@@ -56,6 +56,26 @@ test('the job of a worker that is gone ages once the longest lease has ended, un
   expect(measureAge()).toBe(0);
 });
 
+test('the age of refusals ignores ids whose jobs are gone, running, or delayed for another reason', async () => {
+  const { world, submit, addJob, measure } = await startNodes();
+  addJob('q', 'sound');
+  const delayed = { raw: '{"isRefused":true}', attempts: 0, state: 'delayed', dueMs: 1 };
+  const records = {
+    running: { raw: '1', attempts: 1, state: 'ready', ticket: 't', isRefused: true, isStarted: true },
+    delayed,
+    refused: { ...delayed, isRefused: true },
+  };
+  for (const [id, job] of Object.entries(records)) submit('set', `queue:q:job:${id}`, JSON.stringify(job));
+  const nowMs = world.machines[0]!.clock.wallMs(world.scheduler.nowMs);
+  for (const [at, id] of ['gone', ...Object.keys(records)].entries())
+    submit('zadd', 'queue:q:refused', String(Math.round(nowMs) - (4 - at) * 10_000), id);
+  await world.pass(1000);
+  expect(Math.round(measure().queues[0]!.oldestRefusedMs / 1000)).toBe(11);
+  submit('del', 'queue:q:job:refused');
+  await world.pass(1000);
+  expect(measure().queues[0]!.oldestRefusedMs).toBe(0);
+});
+
 test('each replica reports a queue without counting a request, unless it is cut off', async () => {
   const { world, nodes, addJob } = await startNodes(3);
   const countQueues = () => nodes.map(({ status }) => status.measureQueues().queues.length);

@@ -72,9 +72,9 @@ describe.each([
     });
     await expect(failing).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
     const ids = await bucket.transaction((tx) =>
-      Promise.all([3, 4].map((value) => tx.queue(queue).add(value, { id: 'a' }))),
+      Promise.all([3, 4].map((value) => tx.queue(queue).add(value, { id: 'a', replace: false }))),
     );
-    expect([...ids, await queue.add(5, { id: 'a' })]).toEqual(['a', undefined, undefined]);
+    expect([...ids, await queue.add(3, { id: 'a' })]).toEqual(['a', undefined, undefined]);
     await queue.delete((await queue.add(6))!);
     const values: number[] = [];
     const worker = queue.work(({ value }) => {
@@ -153,7 +153,7 @@ test('delay and backoff follow the test clock, and a dead job can be retried', a
 
 test('an invalid job is dead at once, and a failed completion fails its attempt even if not awaited', async () => {
   await store.bucket().queue('q', z.string()).add('text', { id: 'a' });
-  const queue = store.bucket().queue('q', z.number(), { attempts: 2, backoffMs: 0 });
+  const queue = store.bucket().queue('q', z.number(), { attempts: 2, backoffMs: 0, whenInvalid: 'dead' });
   await queue.add(1, { id: 'b' });
   await queue.work(({ complete }) => void complete(() => Promise.reject(new Error('no'))), QUIET).idle();
   expect(await collect(queue.dead())).toMatchObject([

@@ -62,6 +62,14 @@ export const JOB_TOUR_MUTATIONS = aimAtTours(
         () => patchMethod(STORE, 'delete', () => async () => true),
       ],
       [
+        'added-job-is-dropped',
+        'A job whose id is taken is dropped without an error.',
+        () =>
+          patchHidden(BucketQueue.prototype, 'add', (_queue, [value, options], next) =>
+            next([value, { replace: false, ...(options as object) }]),
+          ),
+      ],
+      [
         'job-id-exceeds-its-limit',
         'The id of a job may have one byte more than its limit.',
         () => changeLimits({ maxJobIdBytes: 257 }),
@@ -119,8 +127,8 @@ export const JOB_TOUR_MUTATIONS = aimAtTours(
         'backoff-does-not-double',
         'Each pause of a job is that after its first failure.',
         () =>
-          patchHidden(STORE, 'schedule', (jobs, [buffer, id, job, delayMs], next) =>
-            next([buffer, id, job, delayMs && (jobs as JobStore).policy.backoffMs]),
+          patchHidden(STORE, 'schedule', (jobs, [buffer, id, job, delayMs, notes], next) =>
+            next([buffer, id, job, delayMs && (jobs as JobStore).policy.backoffMs, notes]),
           ),
       ],
       [
@@ -140,11 +148,21 @@ export const JOB_TOUR_MUTATIONS = aimAtTours(
     'waiting jobs': [
       [
         'waiting-job-is-offered-late',
-        'A job that waits for a newer worker is offered every 10 s.',
+        'The pause of a job that waits for a newer worker is twice as long.',
         () =>
-          patchHidden(STORE, 'release', (_jobs, [attempt, delayMs], next) =>
-            next([attempt, 2 * Number(delayMs)]),
+          patchHidden(STORE, 'refuse', (_jobs, [attempt, pauseMs], next) =>
+            next([attempt, 2 * Number(pauseMs)]),
           ),
+      ],
+      [
+        'waiting-job-does-not-age',
+        'A job that waits for a newer worker is offered every 5 s for ever.',
+        () => patchMethod(STORE, 'readRefusalMs', () => async () => undefined),
+      ],
+      [
+        'newer-worker-awaits-the-pause',
+        'A worker that starts leaves the waiting jobs that it accepts in their pause.',
+        () => patchMethod(STORE, 'endRefusals', () => async () => {}),
       ],
       ['waiting-job-warns-each-time', 'Each offer of a waiting job causes a warning.', warnEachTime],
     ],

@@ -35,6 +35,17 @@ export const QUEUE_METRICS: readonly Metric[] = [
       })),
   },
   {
+    name: 'quoin_queue_oldest_refused_seconds',
+    type: 'gauge',
+    help: "Time for which the oldest job of a queue that misses its workers' schema has been refused, or 0 if there is none",
+    labels: ['bucket', 'queue'],
+    read: (sources) =>
+      readReport(sources).queues.map(({ bucket, queue, oldestRefusedMs }) => ({
+        labels: { bucket, queue },
+        value: oldestRefusedMs / 1000,
+      })),
+  },
+  {
     name: 'quoin_queue_metrics_truncated',
     type: 'gauge',
     help: '1 if the search for queues has reached its limit, so that some may have no metrics',
