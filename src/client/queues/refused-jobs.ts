@@ -66,10 +66,10 @@ export class RefusalReviews {
   async #review(isWhole: boolean): Promise<void> {
     const signal = this.#closing;
     const refused = this.#jobs.bucket.sortedSet(this.#jobs.toKey('refused'));
-    const [newest] = await refused.slice(0, 1, { reverse: true, signal });
-    if (newest === undefined) return;
-    // Jobs that are refused again come after `max`, so the walk ends.
-    const members = refused.entries({ max: newest.score, pageSize: REVIEWED_JOBS, signal });
+    // The limit ends the walk although other workers keep refusing jobs.
+    const limit = await refused.size({ signal });
+    if (limit === 0) return;
+    const members = refused.entries({ limit, pageSize: REVIEWED_JOBS, signal });
     for await (const page of groupIntoBatches(members, REVIEWED_JOBS)) {
       if (this.#stopping.aborted) return;
       const waits = await Promise.all(page.map(({ member }) => this.#stillWaits(member)));
