@@ -37,6 +37,8 @@ const BOOLEAN_TEXT = /^(true|false|yes|no|y|n|on|off|enabled|disabled|0|1)$/i;
 const MIN_SECRET_LENGTH = 3;
 /** Such as `15min`. A longer text that becomes a number may be the number of a card. */
 const MAX_QUANTITY_LENGTH = 8;
+/** An instance that has such a long text in a public field may have digested its value. */
+const MIN_DIGEST_LENGTH = 16;
 /** Such as `payment.succeeded` or `404`. A text with more digits may have a checksum, which would make it look like one of a few. */
 const NAME = /^(?=.{0,40}$)\D*(\d\D*){0,3}$/;
 
@@ -80,8 +82,9 @@ function isOtherForm(stored: string | number, read: unknown): boolean {
   if (typeof read === 'number') return toDigits(Number(stored)) === toDigits(read) || isTextOf(read, text);
   if (typeof read !== 'object' || read === null) return false;
   if (getTypeTag(read) === 'Uint8Array') return isEncodingOf(text, read as Uint8Array);
-  // An instance such as a date or an amount wraps its value, and so does the result of parsing JSON.
-  return Array.isArray(read) || !isInstance(read) ? /^\s*(\[.*\]|\{.*\})\s*$/s.test(text) : true;
+  // The result of parsing JSON has the value, and so does an instance such as a date or an amount.
+  if (Array.isArray(read) || !isInstance(read)) return /^\s*(\[.*\]|\{.*\})\s*$/s.test(text);
+  return Object.values(read).every((field) => typeof field !== 'string' || field.length < MIN_DIGEST_LENGTH);
 }
 
 function listHiddenValues(input: unknown, output: unknown): HiddenValue[] {
@@ -136,16 +139,18 @@ function alterValue(stored: string | number): string | number {
   return typeof stored === 'number' ? Number(altered) : altered;
 }
 
+const isNumeric = (value: unknown): boolean => typeof value === 'number' || typeof value === 'bigint';
+const mayBeQuantity = (stored: string | number): boolean =>
+  typeof stored === 'number' || stored.length <= MAX_QUANTITY_LENGTH;
+
 function mayBeSecret({ stored, read, hiddenLength }: HiddenValue): boolean {
-  const isQuantity =
-    (typeof read === 'number' || typeof read === 'bigint') &&
-    (typeof stored === 'number' || stored.length <= MAX_QUANTITY_LENGTH);
-  return hiddenLength >= MIN_SECRET_LENGTH && !isQuantity;
+  if (typeof stored === 'number' && !Number.isInteger(stored)) return false;
+  return hiddenLength >= MIN_SECRET_LENGTH && !(isNumeric(read) && mayBeQuantity(stored));
 }
 
 /**
  * Parses `whole` with another value in all `copies` of the suspect, such as a password and its confirmation. That shows whether the
- * schema hides only a few values, and whether an instance keeps the value out of sight instead of digesting it.
+ * schema hides only a few values, makes a number in another field of it, or gives it to an instance that keeps it out of sight.
  */
 function* isSecret(
   { path, stored, isInInstance }: HiddenValue,
@@ -153,12 +158,19 @@ function* isSecret(
   whole: { readonly stored: unknown; readonly value: unknown },
   probe: SchemaProbe,
 ): Probing<boolean> {
-  if (!isInInstance && !NAME.test(String(stored))) return true;
+  const mayBeRejected = isInInstance || NAME.test(String(stored));
+  if (!mayBeRejected && !mayBeQuantity(stored)) return true;
   const createInput = () => replaceParts(whole.stored, copies, () => alterValue(stored));
   const other = yield* probe.parse(createInput());
-  if (other === undefined) return false;
-  if (isInInstance) return findDifferingPath(whole.value, other) !== undefined;
+  if (other === undefined) return !mayBeRejected;
+  const changed = findDifferingPath(whole.value, other);
+  if (changed !== undefined && mayBeQuantity(stored) && isNumeric(getPart(other, changed))) return false;
+  if (isInInstance) return changed !== undefined;
   return listHiddenValues(createInput(), other).some((one) => String(one.path) === String(path));
+}
+
+function listSingleValues(json: unknown): unknown[] {
+  return typeof json === 'object' && json !== null ? Object.values(json).flatMap(listSingleValues) : [json];
 }
 
 /** Returns the paths at which the output may replace the hidden values of one field: their own, and that of their outermost array. */
@@ -180,8 +192,10 @@ export function* replaceHiddenValues(
 ): Probing<{ readonly stored: unknown; readonly secret?: string }> {
   let hidden = listHiddenValues(stored, value);
   if (hidden.length > 0 && replaced !== undefined) {
-    const known = countWords(replaced);
-    hidden = hidden.filter((one) => !splitWords(String(one.stored)).every((word) => known.has(word)));
+    // An `upgrade` may have moved the value, or changed its case.
+    const toWords = (part: unknown): string => splitWords(String(part)).join();
+    const known = new Set(listSingleValues(replaced).map(toWords));
+    hidden = hidden.filter((one) => !known.has(toWords(one.stored)));
   }
   if (hidden.length === 0) return { stored };
   const toOutput = (path: PartPath): unknown => getPart(value, path);

@@ -45,7 +45,8 @@ const listValues = (row: unknown, path: FieldPath): unknown[] =>
   listFieldValues(row, path).filter((value) => value !== null);
 
 /** A number that becomes text in its own field loses nothing, and neither does the reverse. */
-const toText = (value: unknown): unknown => (typeof value === 'object' ? value : String(value));
+const toText = (value: unknown): unknown =>
+  typeof value === 'number' || typeof value === 'boolean' ? String(value) : value;
 
 /** Returns whether `current` has all that `old` has, in the same order. It may have gained fields and elements. */
 function includesValue(current: unknown, old: unknown): boolean {

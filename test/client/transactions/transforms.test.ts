@@ -106,6 +106,7 @@ describe('a secret', () => {
     ['a hash in an array', z.array(z.object({ hashed })), [{ hashed: 'sesame' }]],
     ['a mask that its schema rejects', z.string().length(16).pipe(masked), '4242424242424242'],
     ['a flag', z.object({ pin: z.int() }).transform(() => ({ hasPin: true })), { pin: 4242 }],
+    ['an instance that wraps it', z.string().transform((text) => new Login(text)), 'sesame'],
     ['an instance', z.object({ a: z.string() }).transform(({ a }) => new Login(a)), { a: 'sesame' }],
     [
       'the hash of a confirmed password',
@@ -162,7 +163,8 @@ describe('a secret', () => {
     const table = bucket.table('t', Row, { key, version: 2 });
     await table.prepare();
     expect(await table.update(1, { count: 1 })).toEqual({ id: 1, field: hash('sesame'), count: 1 });
-    await expect(table.update(1, { field: 'another' })).rejects.toThrow('as it was given');
+    for (const field of ['another', 'sesame-1'])
+      await expect(table.update(1, { field })).rejects.toThrow('as it was given');
   });
 });
 
@@ -199,6 +201,16 @@ describe('an ordinary schema', () => {
       'formats a number',
       z.number().transform((number) => number.toLocaleString('en', { minimumFractionDigits: 2 })),
       1234.5,
+    ],
+    [
+      'makes an object of a number',
+      z.number().transform((euros) => ({ cents: Math.round(euros * 100) })),
+      19.99,
+    ],
+    [
+      'converts into another field',
+      z.object({ minutes: z.int() }).transform(({ minutes }) => ({ ms: minutes * 60_000 })),
+      { minutes: 1440 },
     ],
     ['rounds', z.number().transform(Math.round), 1234.5678],
     ['makes a slug', z.string().slugify(), 'Hello, Wörld'],
