@@ -32,6 +32,13 @@ export function lmdbError(error: unknown, doing: string, otherwise: ErrorCode): 
   // LMDB does not say whether a sync has failed.
   if (found?.name === 'EIO' && isLmdbError(error))
     return new QuoinError('SYNC_FAILED', `${doing}: the disk failed to read or write`, { cause: error });
+  // LMDB names this step only in its message. A full disk keeps its own code, since it passes.
+  if (error instanceof Error && error.message.includes('setup locks') && found?.name !== 'ENOSPC')
+    return new QuoinError('NOT_SUPPORTED', `${doing}: the system refuses LMDB's locks (${error.message})`, {
+      cause: error,
+      remedy:
+        'Use a local disk. NFS needs its lock service, and a sandbox of macOS must allow System V semaphores.',
+    });
   const reason = found?.reason ?? (error instanceof Error ? error.message : String(error));
   return new QuoinError(found?.code ?? otherwise, `${doing}: ${reason}`, { cause: error });
 }
