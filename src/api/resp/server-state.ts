@@ -16,7 +16,6 @@ import { AbsenceSweeper } from './absences.js';
 import type { CommandEntry } from './commands/command-entry.js';
 import type { CommandTable } from './commands/command-table.js';
 import { MissingCommands } from './commands/missing-commands.js';
-import { FailedSelectLog } from './database-hints.js';
 import { KeyCounter } from './info/key-counter.js';
 import { LatencyMonitor } from './info/latency.js';
 import { Monitors } from './info/monitors.js';
@@ -60,7 +59,6 @@ export class ServerState {
   readonly rate = new Rate();
   readonly pause = new CommandPause();
   readonly missingCommands: MissingCommands;
-  readonly failedSelects: FailedSelectLog;
   readonly monitors = new Monitors();
   readonly sentinel: Sentinel;
   readonly absences: AbsenceSweeper;
@@ -108,7 +106,6 @@ export class ServerState {
     logger: Logger = SILENT_LOGGER,
   ) {
     this.missingCommands = new MissingCommands(logger);
-    this.failedSelects = new FailedSelectLog(logger);
     this.keyCounter = new KeyCounter(node);
     this.remoteClients = new RemoteClients(node, this.sessions);
     this.node = node;

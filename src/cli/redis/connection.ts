@@ -128,6 +128,8 @@ export class Connection {
       if (database !== ANY_DATABASE && database !== this.#database) {
         // The reply is awaited, because after a rejected SELECT the commands would run in another database.
         const [reply] = await pipeline(client, [['SELECT', database]]);
+        // After a rejected SELECT, Quoin has no database selected. Other servers keep theirs, and may reject every SELECT.
+        if (this.#server.isQuoin) this.#database = ANY_DATABASE;
         if (reply instanceof RespError) throw this.toError(reply);
         this.#database = database;
       }

@@ -221,7 +221,7 @@ describe('SELECT', () => {
     expect(await client.command('SELECT', '16')).toEqual(error('ERR DB index is out of range'));
     expect(await client.command('SELECT', '-1')).toEqual(error('ERR DB index is out of range'));
     expect(await client.command('SELECT', 'nosuch')).toEqual(error("ERR no such bucket 'nosuch'"));
-    expect(await client.command('GET', 'a')).toBe('session');
+    expect(await client.command('GET', 'a')).toEqual(error(expect.stringContaining('has no database')));
   });
 });
 
@@ -249,6 +249,7 @@ describe('CLIENT', () => {
     const client = await open();
     expect(await client.command('CLIENT', 'ERRORS', 'CODES')).toBe('OK');
     expect(await client.command('SELECT', 'x')).toEqual(error("ERR no such bucket 'x' [UNKNOWN_BUCKET]"));
+    await client.command('SELECT', '0');
     await client.command('SET', 'a', 'text');
     await client.command('MULTI');
     await client.command('INCR', 'a');

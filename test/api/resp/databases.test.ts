@@ -2,8 +2,8 @@
 
 import { expect, it } from 'vitest';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { type Decoded, RespError } from '../../support/resp-socket.js';
+import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
 import { openServer } from './test-server.js';
 
 const CROSS_SLOT = "CROSSSLOT Keys in request don't hash to the same slot";
@@ -36,17 +36,60 @@ it('names the preset in the errors that a database of Redis would not give', asy
   expect(errorText(await client.command('EVAL', 'return 1', '2', 'a', 'b'))).toBe(CROSS_SLOT);
 });
 
-it('warns once of a connection that writes after a refused SELECT', async () => {
-  const logged: object[] = [];
-  const logger = { ...SILENT_LOGGER, warn: (fields: object) => void logged.push(fields) };
-  const { connect } = await openServer({ logger });
-  const corrected = await connect();
-  for (const words of [['SELECT', '7'], ['GET', 'a'], ['SELECT', '0'], ['FLUSHDB']])
-    await corrected.command(...words);
-  expect(logged).toEqual([]);
+const COMMANDS_ON_KEYS = [
+  ...['GET a', 'SET a 2', 'DEL a', 'BLPOP list 0', 'FLUSHDB', 'FLUSHALL', 'DBSIZE', 'SCAN 0', 'KEYS *'],
+  ...['WATCH a', 'MEMORY USAGE a', 'CLUSTER GETKEYSINSLOT 15495 1', 'EVAL_RO return(1) 0'],
+  "EVAL return(redis.call('del','a')) 0",
+].map((line) => line.split(' '));
+
+it('rejects every command on keys after a refused SELECT, and names the preset', async () => {
+  const client = await (await openServer()).connect();
+  await client.command('SET', 'a', '1');
+  await client.command('SELECT', '3');
+  for (const words of COMMANDS_ON_KEYS)
+    expect(errorText(await client.command(...words))).toMatch(/SELECT '3' was refused: .*--preset redis/);
+  await client.command('MULTI');
+  expect(errorText(await client.command('DEL', 'a'))).toContain("SELECT '3' was refused");
+  expect(errorText(await client.command('EXEC'))).toMatch(/^EXECABORT/);
+  expect(await client.command('SELECT', '0')).toBe('OK');
+  expect(await client.command('GET', 'a')).toBe('1');
+});
+
+it('runs no write that is pipelined behind a refused SELECT, until RESET', async () => {
+  const client = await (await openServer()).connect();
+  client.write('SET a 1\r\nSELECT nosuch\r\nSET a 2\r\nRESET\r\nGET a\r\n');
+  const refused = expect.any(RespError);
+  expect(await client.replies(5)).toEqual(['OK', refused, refused, 'RESET', '1']);
+});
+
+it('serves commands that need no selected bucket after a refused SELECT', async () => {
+  const client = await (await openServer()).connect();
+  await client.command('SELECT', '3');
+  for (const line of ['PING', 'INFO', 'CLUSTER SLOTS', 'PUBLISH c m', 'SPUBLISH c m', 'QUOIN.READ default a'])
+    expect(await client.command(...line.split(' ')), line).not.toBeInstanceOf(RespError);
+});
+
+it.each([
+  ['a rule', ['AUTH bound pass', 'SELECT 1'], 'NOPERM'],
+  ['a missing login', ['SELECT 1', 'AUTH bound pass'], 'NOAUTH'],
+  ['a transaction', ['AUTH free pass', 'MULTI', 'SELECT 1', 'EXEC'], 'inside a transaction'],
+])('rejects writes after a SELECT that was refused because of %s', async (_cause, lines, reason) => {
+  const { node, connect } = await openServer();
+  await node.admin.buckets.create({ ...BUCKET, name: 'db1' });
+  const users = [userWith('bound', 'pass', '~* +@all -select'), userWith('free', 'pass', '~* +@all')];
+  node.store.users = [ADMINISTRATOR, CLOSED_DEFAULT, ...users];
   const client = await connect();
-  for (const words of [['SELECT', '7'], ['FLUSHDB'], ['SET', 'a', '1']]) await client.command(...words);
-  expect(logged).toMatchObject([{ requested: '7', bucket: 'default', command: 'flushdb' }]);
+  for (const line of lines) await client.command(...line.split(' '));
+  expect(errorText(await client.command('SET', 'a', '1'))).toContain(reason);
+});
+
+it('serves a client whose refused SELECT names the database that it is in', async () => {
+  const { node, connect } = await openServer();
+  node.store.users = [ADMINISTRATOR, CLOSED_DEFAULT, userWith('bound', 'pass', '~* +@all -select')];
+  const client = await connect();
+  await client.command('AUTH', 'bound', 'pass');
+  expect(errorText(await client.command('SELECT', '0'))).toMatch(/^NOPERM/);
+  expect(await client.command('SET', 'a', '1')).toBe('OK');
 });
 
 it('leaves no client in the wrong database while the node starts', async () => {

@@ -79,7 +79,7 @@ describe('MULTI and EXEC', () => {
     expect(await client.command('EXEC')).toEqual(
       error('EXECABORT Transaction discarded because of previous errors.'),
     );
-    expect(await client.command('GET', 'a')).toBe(null);
+    expect(await (await connect()).command('GET', 'a')).toBe(null);
     expect(await client.command('PING')).toBe('PONG');
   });
 

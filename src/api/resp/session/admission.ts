@@ -15,7 +15,7 @@ import type { ServerState } from '../server-state.js';
 import { lower } from '../wire/args.js';
 import { invalidArgument, NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from '../wire/messages.js';
 import { checkMajority } from './cut-off.js';
-import { checkCommandAccess } from './rights.js';
+import { checkCommandAccess, usesSelectedKeys } from './rights.js';
 import { checkKeys } from './routing.js';
 import type { ClientSession } from './session.js';
 import type { ClientTransaction } from './transaction.js';
@@ -41,6 +41,7 @@ export function checkCall(
   if (client.isMonitor && isForbiddenForMonitors(entry)) return NOT_FOR_MONITORS;
   if (client.authenticated)
     return (
+      checkFailedSelect(client, entry, args) ??
       checkCommandAccess(client, entry, args, server.access) ??
       checkSubscriberCommand(client, entry, args) ??
       checkMajority(client, entry, server)
@@ -52,6 +53,15 @@ export function checkCall(
   if (entry.subscribes) client.closeWithoutReply();
   // PING stays allowed, so that probes can check that the node is alive.
   return entry.name === 'ping' ? undefined : server.usersUnknown;
+}
+
+/** The connection is still in its earlier bucket, whose keys the client does not mean. */
+function checkFailedSelect(
+  { failedSelect }: ClientSession,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+): ErrorReply | undefined {
+  return failedSelect !== undefined && usesSelectedKeys(entry, args) ? failedSelect : undefined;
 }
 
 /** In RESP2 a subscriber could not tell the replies to other commands from messages. */

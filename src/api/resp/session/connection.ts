@@ -313,7 +313,6 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
       this.#reject(entry, args, levelTooLow(entry.data, server.node.status.level.inUse));
       return;
     }
-    if (session.failedSelect !== undefined) server.failedSelects.noteCommand(session, entry);
     if (session.transaction !== undefined && entry.inTransaction !== 'immediate') {
       this.#queue(session.transaction, entry, args);
       return;

@@ -37,11 +37,20 @@ export function namesBucket(entry: CommandEntry): boolean {
   return entry.data === undefined && entry.name.startsWith('quoin.');
 }
 
+function usesKeys(entry: CommandEntry, right: CommandRight): boolean {
+  return entry.data !== undefined || entry.shape.firstKey > 0 || entry.movesKeys || IN_BUCKET.has(right.name);
+}
+
+/** Returns whether a call reads or writes keys of the connection's bucket. */
+export function usesSelectedKeys(entry: CommandEntry, args: readonly Buffer[]): boolean {
+  const right = getRequiredRight(entry, args);
+  // Shard channels are in the position of keys.
+  return !namesBucket(entry) && right.channels === undefined && usesKeys(entry, right);
+}
+
 function getCheckedBucket(entry: CommandEntry, right: CommandRight, client: ClientSession) {
   if (entry.name === 'flushall' || entry.name === 'monitor') return EVERY_BUCKET;
-  const usesKeys =
-    entry.data !== undefined || entry.shape.firstKey > 0 || entry.movesKeys || IN_BUCKET.has(right.name);
-  return usesKeys ? client.bucket.name : undefined;
+  return usesKeys(entry, right) ? client.bucket.name : undefined;
 }
 
 /** Returns why the user may not run this command, or undefined if it is allowed. */

@@ -9,6 +9,7 @@ import type { QuorumChoice, ReadConsistency } from '../../../replication/request
 import type { AccessControl, Account } from '../../auth/access-control.js';
 import type { ConnectionEnds } from '../../connection-limiter.js';
 import type { CommandEntry } from '../commands/command-entry.js';
+import { describeFailedSelect } from '../database-hints.js';
 import type { ClientTracking } from '../tracking/client-tracking.js';
 import type { ProtocolVersion } from '../wire/writer.js';
 import type { HeldLocks } from './held-locks.js';
@@ -129,8 +130,8 @@ export class ClientSession {
   bucket: BucketDescription;
   /** SELECT has chosen the bucket by its number (`database-hints.ts`). */
   isSelectedByNumber = false;
-  /** The argument of the last SELECT if it has failed, until the client writes. */
-  failedSelect: string | undefined = undefined;
+  /** The error of all commands on data while the last SELECT has failed. */
+  failedSelect: ErrorReply | undefined = undefined;
   readConsistency: ReadConsistency = 'linearizable';
   /** The client's r and w for eventual buckets (CLIENT QUORUM), or undefined to use each bucket's own. */
   quorum: QuorumChoice | undefined = undefined;
@@ -248,12 +249,12 @@ export class ClientSession {
   }
 
   /**
-   * Some clients ignore the error of SELECT, and go on in the wrong database. If the node is only starting, the connection is closed, so that
-   * they connect and select again.
+   * Some clients ignore the error of SELECT, and would go on in the wrong database. If the node is only starting, the
+   * connection is also closed, so that they connect and select again.
    */
   noteFailedSelect(argument: Buffer | undefined, error: ErrorReply): void {
     if (this.hasSelected(argument)) return;
-    this.failedSelect = argument?.toString('utf8', 0, LIMITS.maxBucketNameBytes);
+    this.failedSelect = describeFailedSelect(argument, error);
     if (error.code === 'STARTING') this.link.closeAfterReply();
   }
 
