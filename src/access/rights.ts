@@ -19,6 +19,9 @@ import {
   requiredKeyAccess,
 } from './commands.js';
 import type { Permissions, UserDescription } from './user.js';
+import { VisibleKeys } from './visible-keys.js';
+
+export type { VisibleKeys };
 
 /** Used instead of a bucket name when a request concerns all buckets. */
 export const EVERY_BUCKET = '*';
@@ -107,6 +110,9 @@ export function hasCommand(allowed: Uint32Array, index: number): boolean {
 /** The rights for the commands that scripts can call. */
 const SCRIPT_COMMANDS = COMMAND_RIGHTS.filter(({ name }) => isCalledByScripts(name.split('|')[0]!));
 const SCRIPT_COMMAND_NAMES = SCRIPT_COMMANDS.map(({ name }) => name);
+/** The store runs these for a script, and would list names that the user may not see. */
+const KEY_LISTINGS = ['keys', 'randomkey', 'scan'];
+const CHANNEL_LISTINGS = ['pubsub|channels', 'pubsub|shardchannels'];
 
 class PermissionSet {
   readonly #commands: Uint32Array;
@@ -165,9 +171,13 @@ class PermissionSet {
     return undefined;
   }
 
-  /** Returns these permissions in the form used to check the commands that a script calls. */
-  forScripts(): RightsSet {
-    const allowed = SCRIPT_COMMANDS.filter(({ index }) => this.has(index));
+  get readPatterns(): GlobPattern[] {
+    return this.#keys.flatMap(({ uses, glob }) => ((uses & READS) === 0 ? [] : glob));
+  }
+
+  /** Returns these permissions, without the commands in `denied`, in the form used to check the commands that a script calls. */
+  forScripts(denied: readonly string[]): RightsSet {
+    const allowed = SCRIPT_COMMANDS.filter(({ index, name }) => this.has(index) && !denied.includes(name));
     const keys = this.#keyTexts.flatMap((text) => parseKeyPattern(text) ?? []);
     const isAll = allowed.length === SCRIPT_COMMANDS.length;
     const channels = this.#channels.map(({ text }) => text.toString('utf8'));
@@ -211,6 +221,7 @@ export class Rights {
   /** Whether the user's own permissions cover all keys and buckets, so that only the command and its channels must be checked. */
   readonly #isForAllData: boolean;
   readonly #encodedForScripts = new Map<string, Buffer>();
+  readonly #visibleKeys = new Map<string, VisibleKeys | undefined>();
   /** The only bucket that the user may use, or undefined if there may be several. */
   readonly onlyBucket: string | undefined;
 
@@ -241,11 +252,37 @@ export class Rights {
     return this.#sets.some((set) => set.hasBucket(bucket) && set.hasKey(key, READS));
   }
 
+  /** Returns the keys of a bucket that `mayRead` allows, or undefined if it allows all. */
+  findVisibleKeys(bucket: string): VisibleKeys | undefined {
+    if (this.#isForAllData) return undefined;
+    if (!this.#visibleKeys.has(bucket)) {
+      const patterns = this.#sets.flatMap((set) => (set.hasBucket(bucket) ? set.readPatterns : []));
+      const seesAll = patterns.some(({ matchesAll }) => matchesAll);
+      this.#visibleKeys.set(bucket, seesAll ? undefined : new VisibleKeys(patterns));
+    }
+    return this.#visibleKeys.get(bucket);
+  }
+
+  /** Whether the user may read every key of every bucket. */
+  get seesAllKeys(): boolean {
+    return this.findVisibleKeys(EVERY_BUCKET) === undefined;
+  }
+
+  /** Returns whether a rule of the user matches this channel, whatever its commands are. */
+  hasChannel(channel: Buffer): boolean {
+    return this.#sets.some((set) => set.hasChannel(channel, false));
+  }
+
   /** Returns the user's rights in a bucket, encoded for the log entries of the user's scripts. */
   forScripts(bucket: string): Buffer {
     let encoded = this.#encodedForScripts.get(bucket);
     if (encoded === undefined) {
-      const sets = this.#sets.filter((set) => set.hasBucket(bucket)).map((set) => set.forScripts());
+      const denied = [
+        ...(this.findVisibleKeys(bucket) === undefined ? [] : KEY_LISTINGS),
+        // The channels of keyspace events hold the names of keys.
+        ...(this.hasAllChannels && this.seesAllKeys ? [] : CHANNEL_LISTINGS),
+      ];
+      const sets = this.#sets.filter((set) => set.hasBucket(bucket)).map((set) => set.forScripts(denied));
       const mayAll = this.#isForAllData && this.#own.allChannels && sets[0]?.commands === undefined;
       const separated = sets.flatMap((set) => separateReadingWrites(set, SCRIPT_COMMAND_NAMES));
       // If no permission set covers the bucket, the user may do nothing.

@@ -45,6 +45,24 @@ export function toKeyRange({ from = NOTHING, to = NOTHING, prefix = NOTHING }: K
   };
 }
 
+export function startsWithBytes(key: Buffer, prefix: Buffer): boolean {
+  return prefix.equals(key.subarray(0, prefix.length));
+}
+
+export function findCommonPrefix(one: Buffer, other: Buffer): Buffer {
+  let length = 0;
+  while (length < one.length && one[length] === other[length]) length++;
+  return one.subarray(0, length);
+}
+
+/** Returns a prefix, as long as possible, that all keys of a range share. */
+export function findRangePrefix({ from, to }: KeyRange): Buffer {
+  if (to === undefined) return NOTHING;
+  const common = findCommonPrefix(from, to);
+  const longer = from.subarray(0, common.length + 1);
+  return endOfPrefix(longer)?.equals(to) === true ? longer : common;
+}
+
 export function isInRange({ from, to }: KeyRange, key: Buffer): boolean {
   return from.compare(key) <= 0 && (to === undefined || key.compare(to) < 0);
 }

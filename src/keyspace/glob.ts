@@ -148,7 +148,8 @@ export class GlobPattern {
   matchesAllWith(prefix: Buffer): boolean {
     if (!this.#compileFor(prefix.length)) return false;
     const segments = this.#segments;
-    return segments.length === 2 && segments[1]!.length === 0 && fitsAt(segments[0]!, prefix, 0);
+    const endsWithStar = segments.length > 1 && segments.at(-1)!.length === 0;
+    return endsWithStar && (prefix.length === 0 || this.matches(prefix));
   }
 
   matches(text: Buffer): boolean {

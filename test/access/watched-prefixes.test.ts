@@ -15,6 +15,9 @@ test('a user may watch a prefix when one pattern allows to read all keys that be
   expect(mayWatch('user:', '~user:*')).toBe(true);
   expect(mayWatch('user:7:', '~other', '%R~user:*')).toBe(true);
   expect(mayWatch('user:7', '~user:?*')).toBe(true);
+  expect(mayWatch('shop:ada:', '~*:ada:*')).toBe(true);
+  expect(mayWatch('shop:', '~*:ada:*')).toBe(false);
+  expect(mayWatch('shop:ada', '~*:ada')).toBe(false);
   expect(mayWatch('', '~user:*')).toBe(false);
   expect(mayWatch('user', '~user:*')).toBe(false);
   expect(mayWatch('user:', '~user:*:name')).toBe(false);

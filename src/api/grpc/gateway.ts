@@ -6,6 +6,7 @@ import type { NodeServer } from '../../node/types.js';
 import { type AccessControl, type Caller, checkRights, type RequiredRight } from '../auth/access-control.js';
 import { RightsGuard } from '../auth/rights-guard.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
+import type { Viewer } from '../operations/visible-listing.js';
 
 export interface GrpcServiceOptions {
   /** Undefined until the node has recovered. */
@@ -53,11 +54,16 @@ export class GrpcGateway {
     return new GrpcGateway(this.#options, caller);
   }
 
-  /** Throws NOT_PERMITTED unless the caller may do this. */
-  check(need: RequiredRight): void {
+  get viewer(): Viewer {
     const access = this.#options.access();
     invariant(access !== undefined && this.#caller !== undefined, 'the caller of a method is unknown');
-    checkRights(access, this.#caller, need);
+    return { access, caller: this.#caller };
+  }
+
+  /** Throws NOT_PERMITTED unless the caller may do this. */
+  check(need: RequiredRight): void {
+    const { access, caller } = this.viewer;
+    checkRights(access, caller, need);
   }
 
   /** Checks these needs now, and returns a guard that checks them again while a stream lasts. */

@@ -6,7 +6,8 @@ import type { ServerWritableStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { restOfRange, toKeyRange } from '../../base/key-range.js';
 import { toQuoinError } from '../operations/gateway.js';
-import { isListCursor, readKeyPage, readRangePage } from '../operations/listing.js';
+import { isListCursor, type ListQuery } from '../operations/listing.js';
+import { readVisibleKeys, readVisibleRange } from '../operations/visible-listing.js';
 import type { GrpcGateway } from './gateway.js';
 import type { RangeReply, RangeRequest, ScanReply, ScanRequest } from './messages.js';
 import { fieldToBuffer, parseGrpcConsistency, resolveBucket, wholeNumber } from './operations.js';
@@ -21,15 +22,15 @@ export async function streamScan(
 ): Promise<void> {
   const { request } = call;
   const bucket = resolveBucket(gateway, request.bucket);
-  const guard = gateway.guard([{ right: 'scan', bucket: bucket.name }]);
+  const { viewer } = gateway;
   const consistency = parseGrpcConsistency(request.consistency, bucket);
   const prefix = fieldToBuffer(request.prefix);
   let cursor = request.cursor || undefined;
   if (cursor !== undefined && !isListCursor(cursor))
     throw new QuoinError('WRONG_ARGUMENTS', 'cursor must come from a previous Scan reply');
   do {
-    const page = await readKeyPage(gateway, bucket, { cursor, prefix, limit: PAGE_KEYS }, { consistency });
-    guard.check();
+    const query: ListQuery = { cursor, prefix, limit: PAGE_KEYS };
+    const page = await readVisibleKeys(gateway, bucket, query, viewer, { consistency });
     cursor = page.cursor;
     if (page.keys.length === 0 && cursor !== undefined) continue;
     await sendReply(call, { keys: page.keys, cursor: cursor ?? '' });
@@ -43,7 +44,7 @@ export async function streamRange(
   const { request } = call;
   const { reverse: isReverse, keysOnly } = request;
   const bucket = resolveBucket(gateway, request.bucket);
-  const guard = gateway.guard([{ right: 'scan', bucket: bucket.name }]);
+  const { viewer } = gateway;
   const consistency = parseGrpcConsistency(request.consistency, bucket);
   const [from, to, prefix] = [
     fieldToBuffer(request.from),
@@ -54,10 +55,9 @@ export async function streamRange(
   let rest = toKeyRange({ from, to, prefix });
   for (;;) {
     const query = { range: rest, isReverse, limit: Math.min(left, PAGE_KEYS), withValues: !keysOnly };
-    const { entries, next } = await readRangePage(gateway, bucket, query, {
+    const { entries, next } = await readVisibleRange(gateway, bucket, query, viewer, {
       consistency,
-      guard,
-      authorize: (need) => gateway.check(need),
+      hasLeft: () => call.cancelled,
     });
     left -= entries.length;
     const error = checkReplyBytes(entries.reduce((sum, { value }) => sum + (value?.length ?? 0), 0));

@@ -21,8 +21,9 @@ import { parseCollectionWrite } from './collection-call.js';
 import { buildCommit, buildRangeCheck, type CommitStep } from './commit.js';
 import { checkKeySize, type EntryLimits, type PreparedCommand, validateCommand } from './gateway.js';
 import { buildDelete, buildPut, buildPutKeepingTtl, buildTouch } from './keys.js';
+import { authorizeRangeCheck } from './visible-listing.js';
 
-const RIGHTS = { check: 'exists', delete: 'del', put: 'set', touch: 'pexpire', checkRange: 'scan' };
+const RIGHTS = { check: 'exists', delete: 'del', put: 'set', touch: 'pexpire' };
 
 interface CommitTarget {
   readonly bucket: BucketDescription;
@@ -78,20 +79,19 @@ function toStep(
   }
 }
 
-function checkStepRights(
+/** Checks the rights to a step, and returns the step to run for this user. */
+function authorizeStep(
   { op, key }: CommitOperation,
-  { commands }: CommitStep,
+  step: CommitStep,
   { bucket, login }: CommitTarget,
-): void {
-  if (login === undefined) return;
+): CommitStep {
+  if (login === undefined) return step;
   const { access, caller } = login;
-  if (op === 'command') checkCommandRights(access, caller, bucket.name, commands[0]!);
-  else
-    checkRights(access, caller, {
-      right: RIGHTS[op],
-      bucket: bucket.name,
-      key: op === 'checkRange' ? undefined : key,
-    });
+  const command = step.commands[0]!;
+  if (op === 'checkRange') return { ...step, commands: [authorizeRangeCheck(login, bucket.name, command)] };
+  if (op === 'command') checkCommandRights(access, caller, bucket.name, command);
+  else checkRights(access, caller, { right: RIGHTS[op], bucket: bucket.name, key });
+  return step;
 }
 
 /** Returns the store command for encoded operations. Throws `QuoinError` if one is invalid, too large or not permitted. */
@@ -100,8 +100,7 @@ export function parseClientCommit(encoded: Buffer, target: CommitTarget): Prepar
   const isRemembered = target.login !== undefined && !operations.every(isCheckOperation);
   let rangeKeys = 0;
   const steps = operations.map((operation) => {
-    const step = toStep(operation, target, isRemembered);
-    checkStepRights(operation, step, target);
+    const step = authorizeStep(operation, toStep(operation, target, isRemembered), target);
     if (operation.op === 'checkRange') rangeKeys += operation.count;
     return step;
   });

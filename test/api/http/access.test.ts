@@ -130,14 +130,14 @@ describe('a cluster with users', () => {
     expect(outcomes[1]?.code).toBe('NOT_PERMITTED');
   });
 
-  test('lists entries only as far as the user may read each key', async () => {
+  test('rejects a listing of entries that the user may not read', async () => {
     const ask = await open(USERS);
     for (const key of ['app:1', 'secret'])
       await ask('PUT', `/v1/kv/default/${key}`, basic('admin', 'root of all'), 'v');
     const reader = basic('reader', 'reads');
     expect((await ask('GET', '/v1/entries/default?prefix=app:', reader)).status).toBe(200);
     expect((await ask('GET', '/v1/entries/default?keysOnly=true', reader)).status).toBe(200);
-    expect(await ask('GET', '/v1/entries/default', reader)).toMatchObject({
+    expect(await ask('GET', '/v1/entries/default?prefix=secret', reader)).toMatchObject({
       status: 403,
       code: 'NOT_PERMITTED',
     });

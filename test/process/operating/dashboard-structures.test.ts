@@ -180,7 +180,8 @@ test('users see and retry only the jobs that their ACL allows', async () => {
   await see(/permission/i);
   await expectIds(1, 0);
   await follow('Queues');
-  await see('Not shown: 1 queue that your user may not read.');
+  await findRow(/^mails/).waitFor();
+  expect(await page.getByText('Not shown').count()).toBe(0);
   await follow('Overview');
   await follow('mails (2)');
   await press('Retry', findRow(/^ada/));

@@ -2,14 +2,13 @@
 import { QuoinError } from '../../../base/errors.js';
 import { restOfRange, toKeyRange } from '../../../base/key-range.js';
 import { LIMITS } from '../../../base/limits.js';
-import { checkRights } from '../../auth/access-control.js';
 import { requireBucket } from '../../operations/gateway.js';
-import { readRangePage } from '../../operations/listing.js';
-import { getCaller } from '../guard.js';
+import { readVisibleRange } from '../../operations/visible-listing.js';
+import { getViewer } from '../guard.js';
 import { bytesToJson } from '../json.js';
 import { deferValue, streamIfLong } from '../json-stream.js';
 import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../key-options.js';
-import { type HttpRoute, jsonResponse } from '../route.js';
+import { type HttpRoute, jsonResponse, toRequestClient } from '../route.js';
 import { BOOLEAN_SCHEMA, COUNT_SCHEMA, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
 import type { Query } from '../url.js';
 
@@ -38,7 +37,8 @@ export const listEntries: HttpRoute = {
     ...CONSISTENCY_QUERY,
   },
   responses: { 200: jsonResponse('A page, which may be short.', schemaRef('Entries')) },
-  async handle({ gateway, path, query, request, reply }) {
+  async handle(call) {
+    const { gateway, path, query, reply } = call;
     const bucket = requireBucket(gateway, path.bucket);
     const consistency = parseConsistencyQuery(query, bucket);
     const [isReverse, withValues] = [query.flag('reverse'), !query.flag('keysOnly')];
@@ -51,11 +51,12 @@ export const listEntries: HttpRoute = {
     const first = decodeCursor(query);
     const range = first === undefined ? whole : restOfRange(whole, first, isReverse);
 
-    const { entries, next } = await readRangePage(
+    const { entries, next } = await readVisibleRange(
       gateway,
       bucket,
       { range, isReverse, limit, withValues },
-      { consistency, authorize: (need) => checkRights(gateway.access, getCaller(request), need) },
+      getViewer(call),
+      { consistency, hasLeft: () => toRequestClient(call).hasLeft === true },
     );
     return streamIfLong(reply, {
       entries: entries.map(({ key, value, version }) => ({

@@ -42,7 +42,8 @@ export const getReadiness: HttpRoute = {
   needs: ANYBODY,
   tag: 'Node',
   summary: 'Check whether the node is ready for clients',
-  query: { verbose: withDescription(STRING_SCHEMA, 'Add warnings.') },
+  query: { verbose: withDescription(STRING_SCHEMA, 'Add warnings, if the request has a login.') },
+  detailsParameter: 'verbose',
   ignoresOtherParameters: true,
   responses: {
     200: jsonResponse(
@@ -50,9 +51,10 @@ export const getReadiness: HttpRoute = {
       objectSchema({ ready: BOOLEAN_SCHEMA, node: STRING_SCHEMA, 'warnings?': arraySchema(STRING_SCHEMA) }),
     ),
   },
-  handle({ gateway, query, reply }) {
+  handle({ gateway, query, request, reply }) {
     const { phase, reason } = gateway.node.status.state();
-    const more = query.text('verbose') !== undefined ? { warnings: gateway.warnings() } : {};
+    const isVerbose = query.text('verbose') !== undefined && request.caller !== undefined;
+    const more = isVerbose ? { warnings: gateway.warnings() } : {};
     const readinessReasons = gateway.node.status.lifecycle.readinessReasons();
     if (phase === 'serving' && readinessReasons.length === 0)
       return reply.send({ ready: true, node: gateway.node.id, ...more });

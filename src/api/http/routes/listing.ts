@@ -6,7 +6,9 @@ import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { bytesToJson } from '../../http/json.js';
 import { requireBucket } from '../../operations/gateway.js';
-import { isListCursor, readKeyPage } from '../../operations/listing.js';
+import { isListCursor } from '../../operations/listing.js';
+import { readVisibleKeys } from '../../operations/visible-listing.js';
+import { getViewer } from '../guard.js';
 import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../key-options.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import { COUNT_SCHEMA, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
@@ -27,7 +29,8 @@ export const listKeys: HttpRoute = {
     ...CONSISTENCY_QUERY,
   },
   responses: { 200: jsonResponse('A page, which may be short or empty.', schemaRef('Keys')) },
-  async handle({ gateway, path, query }) {
+  async handle(call) {
+    const { gateway, path, query } = call;
     const bucket = requireBucket(gateway, path.bucket);
     const consistency = parseConsistencyQuery(query, bucket);
     const prefix = query.bytes('prefix') ?? Buffer.alloc(0);
@@ -40,10 +43,11 @@ export const listKeys: HttpRoute = {
     let sizeBytes = 0;
     const closesAtMs = performance.now() + PAGE_TIME_MS;
     do {
-      const page = await readKeyPage(
+      const page = await readVisibleKeys(
         gateway,
         bucket,
         { cursor, prefix, limit: limit - keys.length },
+        getViewer(call),
         { consistency },
       );
       for (const key of page.keys) {

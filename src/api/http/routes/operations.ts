@@ -22,8 +22,9 @@ import { EACH_OPERATION } from '../../auth/requirements.js';
 import { commitSteps } from '../../operations/commit.js';
 import { checkFencingSupport } from '../../operations/fencing.js';
 import { executeCommand, type Gateway, requireBucket, toQuoinError } from '../../operations/gateway.js';
+import { authorizeRangeCheck, type Viewer } from '../../operations/visible-listing.js';
 import { entityTag, parseRequestIdHeaders, SESSION } from '../conditions.js';
-import { getCaller } from '../guard.js';
+import { getViewer } from '../guard.js';
 import { jsonList } from '../json.js';
 import { streamIfLong } from '../json-stream.js';
 import {
@@ -101,6 +102,17 @@ function parseOptions({ gateway, path, query, request }: RouteContext) {
   };
 }
 
+/** Checks the rights to an operation, and returns the operation to run for this user. */
+function authorizeOperation(viewer: Viewer, bucket: string, operation: PostedOperation): PostedOperation {
+  const { access, caller } = viewer;
+  const { kind, key, commands, rangeKeys } = operation;
+  if (rangeKeys !== undefined)
+    return { ...operation, commands: [authorizeRangeCheck(viewer, bucket, commands[0]!)] };
+  if (kind.right === undefined) checkCommandRights(access, caller, bucket, commands[0]!);
+  else checkRights(access, caller, { right: kind.right, bucket, key });
+  return operation;
+}
+
 export const runOperations: HttpRoute = {
   method: 'POST',
   path: '/v1/kv/:bucket',
@@ -129,22 +141,14 @@ export const runOperations: HttpRoute = {
         'REQUEST_TOO_LARGE',
         `at most ${LIMITS.maxPostedOperations} operations in one list`,
       );
-    const operations = items.map((item, index) => parseOperation(gateway, bucket, item, index));
-    if (operations.reduce((sum, { rangeKeys = 0 }) => sum + rangeKeys, 0) > LIMITS.maxPostedOperations)
+    const parsed = items.map((item, index) => parseOperation(gateway, bucket, item, index));
+    if (parsed.reduce((sum, { rangeKeys = 0 }) => sum + rangeKeys, 0) > LIMITS.maxPostedOperations)
       throw new QuoinError(
         'REQUEST_TOO_LARGE',
         `at most ${LIMITS.maxPostedOperations} keys in the ranges of one list`,
       );
-    const caller = getCaller(call.request);
-    for (const { kind, key, commands, rangeKeys } of operations) {
-      if (kind.right === undefined) checkCommandRights(gateway.access, caller, bucket.name, commands[0]!);
-      else
-        checkRights(gateway.access, caller, {
-          right: kind.right,
-          bucket: bucket.name,
-          key: rangeKeys === undefined ? key : undefined,
-        });
-    }
+    const viewer = getViewer(call);
+    const operations = parsed.map((operation) => authorizeOperation(viewer, bucket.name, operation));
     if (operations.length === 0) return { results: [] };
     if (!getReplication(bucket).linearizable)
       return streamIfLong(call.reply, { results: await runSeparately(gateway, bucket, operations, quorum) });

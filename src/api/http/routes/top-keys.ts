@@ -3,9 +3,10 @@ import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { EMPTY } from '../../../keyspace/arguments.js';
 import { requireBucket, submit } from '../../operations/gateway.js';
-import { isListCursor, readKeyPage } from '../../operations/listing.js';
+import { isListCursor } from '../../operations/listing.js';
+import { readVisibleKeys } from '../../operations/visible-listing.js';
 import { type BigKeyPage, selectLargestKeys } from '../../status/top-keys.js';
-import { getCaller, isAllowed } from '../guard.js';
+import { getCaller, getViewer, isAllowed } from '../guard.js';
 import { bytesToJson } from '../json.js';
 import { getOverview } from '../overview.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
@@ -67,16 +68,17 @@ export const listBigKeys: HttpRoute = {
       }),
     ),
   },
-  async handle({ gateway, path, query, request }): Promise<BigKeyPage> {
+  async handle(call): Promise<BigKeyPage> {
+    const { gateway, path, query, request } = call;
     const bucket = requireBucket(gateway, path.bucket);
     const cursor = query.text('cursor');
     if (cursor !== undefined && !isListCursor(cursor))
       throw new QuoinError('WRONG_ARGUMENTS', 'cursor must come from a previous page');
-    const page = await readKeyPage(
+    const page = await readVisibleKeys(
       gateway,
       bucket,
       { cursor, prefix: EMPTY, limit: LIMITS.maxDescribedKeys },
-      {},
+      getViewer(call),
     );
     const readable = page.keys.filter((key) => isAllowed(request, 'get', bucket.name, key));
     // `quoin.size` does not count as a use of the key, so the search does not change what a bucket evicts.

@@ -12,16 +12,18 @@ import { EMPTY } from '../../../keyspace/arguments.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import { decodeKeyPage, encodeListArguments } from '../../operations/listing.js';
 import type { ClientSession } from '../session/session.js';
+import { redactListingError } from '../session/visible-listings.js';
 
 const PAGE_KEYS = 1000;
 
-/** Returns at most `maxCount` keys of a slot in the client's bucket, or an error. */
+/** Returns at most `maxCount` keys of a slot in the client's bucket that its user may read, or an error. */
 export async function listKeysInSlot(
   client: ClientSession,
   slot: number,
   maxCount: number,
 ): Promise<Buffer[] | ErrorReply> {
   const walked = client.bucket.slot ?? slot;
+  const visible = client.account.rights.findVisibleKeys(client.bucket.name);
   const keys: Buffer[] = [];
   const limit = Math.min(maxCount, LIMITS.maxArguments);
   let cursor = String(slotToFirstKeyHash(walked) / 4);
@@ -29,10 +31,10 @@ export async function listKeysInSlot(
   const slotEnd = slotToFirstKeyHash(walked + 1) / 4;
   while (keys.length < limit) {
     const reply = await client.link.request(quoinList, encodeListArguments(cursor, EMPTY, PAGE_KEYS));
-    if (reply instanceof ErrorReply) return reply;
+    if (reply instanceof ErrorReply) return redactListingError(reply, visible);
     const page = decodeKeyPage(reply);
     for (const key of page.keys) {
-      if (computeSlot(key) !== slot) continue;
+      if (computeSlot(key) !== slot || visible?.has(key) === false) continue;
       keys.push(key);
       if (keys.length >= limit) return keys;
     }

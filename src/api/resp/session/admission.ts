@@ -19,6 +19,7 @@ import { checkCommandAccess, usesSelectedKeys } from './rights.js';
 import { checkKeys } from './routing.js';
 import type { ClientSession } from './session.js';
 import type { ClientTransaction } from './transaction.js';
+import { checkQueuedListing } from './visible-listings.js';
 
 /** Redis treats a monitor as a replica. */
 const NOT_FOR_MONITORS = invalidArgument("Replica can't interact with the keyspace");
@@ -102,7 +103,7 @@ export function queueCommand(
     (data !== undefined && !isForTransactions(data, getKeyMapping(client.bucket)))
   )
     return NOT_IN_TRANSACTION;
-  const rejection = data && checkKeys(client, entry, args, server);
+  const rejection = data && (checkKeys(client, entry, args, server) ?? checkQueuedListing(client, data));
   return rejection ?? transaction.add(client.bucket, entry, args, sizeBytes);
 }
 

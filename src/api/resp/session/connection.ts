@@ -61,6 +61,7 @@ import { checkKeys } from './routing.js';
 import { type CallTarget, type ClientLink, ClientSession } from './session.js';
 import type { ClientTransaction, ReplyTransform } from './transaction.js';
 import { getVisibleGroups, isClusterToolCommand } from './visible-groups.js';
+import { runVisibleListing } from './visible-listings.js';
 
 /** The bucket of a connection until its node knows the cluster map. */
 const NO_BUCKET: BucketDescription = {
@@ -341,6 +342,11 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     // Leaders keep the order only within a slot, so a command on many could overtake a write that has to be sent again.
     if (this.pendingWrites > 0 && spansSlots(definition, session.bucket)) {
       this.#deferredEntry = entry;
+      return;
+    }
+    const listing = definition.scope === 'keys' ? undefined : runVisibleListing(session, definition, args);
+    if (listing !== undefined) {
+      this.#replyLater(entry, args, listing);
       return;
     }
     if (definition.scope === 'all-groups') {

@@ -28,6 +28,7 @@ import { checkQueuedAccess } from './rights.js';
 import { ScriptMessages } from './script-messages.js';
 import type { ClientSession } from './session.js';
 import type { ClientTransaction, QueuedCall, ReplyTransform } from './transaction.js';
+import { filterQueuedListing } from './visible-listings.js';
 
 /** A key of the transaction's slot. */
 function findSharedKey(calls: readonly QueuedCall[], watched: readonly WatchedKey[]): Buffer | undefined {
@@ -53,6 +54,8 @@ export class ExecutionPlan implements ReplyTransform {
   /** The replies of the commands that run before the store's part. They never reject. */
   readonly preceding: Promise<Reply>[] = [];
   readonly #client: ClientSession;
+  /** A SELECT may be pipelined behind EXEC. */
+  readonly #bucketName: string;
   readonly #server: ServerState;
   readonly #queued: readonly QueuedCall[];
   readonly #messages: ScriptMessages;
@@ -67,6 +70,7 @@ export class ExecutionPlan implements ReplyTransform {
   ) {
     const sharedKey = findSharedKey(transaction.queued, watched);
     this.#client = client;
+    this.#bucketName = client.bucket.name;
     this.#server = server;
     this.#queued = transaction.queued;
     this.#messages = new ScriptMessages(server);
@@ -98,14 +102,19 @@ export class ExecutionPlan implements ReplyTransform {
     if (!isArrayReply(reply)) return reply;
     const replies: (Reply | Promise<Reply>)[] = [];
     let next = 0;
-    for (const step of this.#steps) {
+    for (const [index, step] of this.#steps.entries()) {
       if (step instanceof ErrorReply || step instanceof Promise) replies.push(step);
-      else if (step === undefined) replies.push(this.#messages.transform(reply[next++] ?? null));
+      else if (step === undefined) replies.push(this.#toClientReply(index, reply[next++] ?? null));
       else replies.push(this.#runLocalCommand(step));
     }
     this.#countReplies(replies);
     if (!replies.some((one) => one instanceof Promise)) return replies as Reply[];
     return Promise.all(replies.map((one) => Promise.resolve(one)));
+  }
+
+  #toClientReply(index: number, reply: Reply): Reply {
+    const { data } = this.#queued[index]!.entry;
+    return filterQueuedListing(this.#client, this.#bucketName, data, this.#messages.transform(reply));
   }
 
   #countReplies(replies: readonly (Reply | Promise<Reply>)[]): void {

@@ -6,9 +6,11 @@ import { allUsers, DEFAULT_USER, type Permissions, type UserDescription } from '
 import { QuoinError } from '../../../../base/errors.js';
 import { NOT_AN_INTEGER, quoteArg } from '../../../../keyspace/arguments.js';
 import { DoubleReply, MapReply, OK, type Reply } from '../../../../keyspace/reply.js';
+import type { Account } from '../../../auth/access-control.js';
 import { formatDenial } from '../../../auth/access-control.js';
 import type { DenialEntry } from '../../../auth/denial-log.js';
 import { editUser } from '../../../auth/user-editor.js';
+import { REDACTED_ARGUMENT } from '../../info/slowlog.js';
 import type { ServerState } from '../../server-state.js';
 import { findDenial } from '../../session/rights.js';
 import type { ClientSession } from '../../session/session.js';
@@ -96,7 +98,15 @@ async function deleteUsers(
   return known.length;
 }
 
-function denialReply({ count, reason, object, user, from, isQueued, atMs }: DenialEntry): Reply {
+/** An entry has no bucket and only the start of a key, so the keys of other users need read access to all. */
+function maySeeObject({ name, rights }: Account, { reason, user }: DenialEntry): boolean {
+  if (user === name || (reason !== 'key' && reason !== 'channel')) return true;
+  return rights.seesAllKeys && (reason === 'key' || rights.hasAllChannels);
+}
+
+function denialReply(entry: DenialEntry, account: Account): Reply {
+  const { count, reason, user, from, isQueued, atMs } = entry;
+  const object = maySeeObject(account, entry) ? entry.object : REDACTED_ARGUMENT;
   return new MapReply([
     [bulk('count'), count],
     [bulk('reason'), bulk(reason)],
@@ -108,7 +118,7 @@ function denialReply({ count, reason, object, user, from, isQueued, atMs }: Deni
   ]);
 }
 
-function log(_client: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
+function log({ account }: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
   const { denials } = server.access;
   if (args.length > 1) return wrongArity('acl|log');
   if (lower(args[0]) === 'reset') {
@@ -117,7 +127,7 @@ function log(_client: ClientSession, args: readonly Buffer[], server: ServerStat
   }
   const count = args.length === 0 ? SHOWN_DENIALS : parseIntegerArg(args[0]);
   if (count === undefined) return NOT_AN_INTEGER;
-  return denials.entries.slice(0, Math.max(0, count)).map(denialReply);
+  return denials.entries.slice(0, Math.max(0, count)).map((entry) => denialReply(entry, account));
 }
 
 const NO_FILE = notSupported('there is no ACL file: users are part of the cluster map');

@@ -1,8 +1,8 @@
 /** The connections of `quoin import` and `quoin export` probe for databases that a Quoin cluster may lack. */
 import { expect, test } from 'vitest';
-import { splitAddress } from '../../src/base/network/address.js';
-import { withConnections } from '../../src/cli/redis/connection.js';
-import { openServer } from '../api/resp/test-server.js';
+import { splitAddress } from '../../../src/base/network/address.js';
+import { withConnections } from '../../../src/cli/redis/connection.js';
+import { openServer } from '../../api/resp/test-server.js';
 
 test('a connection selects its database again after a refused SELECT', async () => {
   const { address } = await openServer();
