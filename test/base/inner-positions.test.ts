@@ -23,7 +23,7 @@ test('a commit is read again from just before it, in no group that has stayed at
   const commit = interrupt(9, toText([2, 9, 3]), end);
   expect(commit).toMatchObject({ before: toText([8, 9, 20]), endText: end, delivered: 2 });
   const candidates = [toChanges('abc', 9), toChanges('abc', 10), toChanges('acb', 9), toChanges('ab', 9)];
-  expect(candidates.map((changes) => commit.consistsOf(changes))).toEqual([true, false, false, false]);
+  expect(candidates.map((changes) => commit.matches(changes))).toEqual([true, false, false, false]);
 });
 
 test('records of a snapshot with one key hash are read again from that hash', () => {

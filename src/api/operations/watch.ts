@@ -1,11 +1,10 @@
 /** Promise-based watch streams, shared by all client protocols. */
 import { QuoinError } from '../../base/errors.js';
 import { InterruptedCommit, listChangePositions } from '../../base/watch/inner-positions.js';
-import { SNAPSHOT_POSITION } from '../../base/watch/position-text.js';
+import { SNAPSHOT_POSITION, type WatchPosition } from '../../base/watch/position-text.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import type { NodeServer } from '../../node/types.js';
 import type { MapBarrier } from '../../services/pubsub/map-barrier.js';
-import type { WatchPosition } from '../../services/watch/position.js';
 import type { Watch, WatchEvent } from '../../services/watch/watch.js';
 import type { RequiredRight } from '../auth/access-control.js';
 import type { RightsGuard } from '../auth/rights-guard.js';
@@ -107,7 +106,7 @@ export class EventStream {
 
   /** Drops all other events, because they come again after the end of the commit. */
   #takeRest(commit: InterruptedCommit, events: readonly WatchEvent[]): readonly ResumedEvent[] {
-    const found = events.find(({ kind, changes }) => kind === 'reset' || commit.consistsOf(changes));
+    const found = events.find(({ kind, changes }) => kind === 'reset' || commit.matches(changes));
     if (found?.kind === 'changes') {
       const { before, end, endText, delivered } = commit;
       const changePositions = listChangePositions(found.changes, before, endText).slice(delivered);

@@ -111,7 +111,7 @@ export class InterruptedCommit {
     );
   }
 
-  consistsOf(changes: readonly CommittedChange[]): boolean {
+  matches(changes: readonly CommittedChange[]): boolean {
     return changes.length > this.delivered && digestCommit(changes) === this.#digest;
   }
 

@@ -212,7 +212,7 @@ export class ChangeIterator implements Changes {
   #takeRest(interrupted: InterruptedCommit, { changes, position }: ChangesPage): Change[] {
     const { before, endText, delivered } = interrupted;
     const found = [...groupByCommit(changes)].find(
-      (commit) => commit[0]!.type === 'reset' || interrupted.consistsOf(toCommittedChanges(commit)),
+      (commit) => commit[0]!.type === 'reset' || interrupted.matches(toCommittedChanges(commit)),
     );
     if (found === undefined && !interrupted.isPassedAt(position)) {
       this.#position = position;

@@ -261,12 +261,12 @@ export class JobStore {
   }
 
   /** Returns the time since which no worker has accepted a job. */
-  readRefusalMs(id: string): Promise<number | undefined> {
+  readRefusedSinceMs(id: string): Promise<number | undefined> {
     return this.bucket.sortedSet(this.toKey('refused')).score(id, { signal: this.#options.signal });
   }
 
   /** Removes ids from the refused ones, and makes their jobs ready if they pause after a refusal. */
-  endRefusals(ids: readonly string[]): Promise<void> {
+  reofferRefused(ids: readonly string[]): Promise<void> {
     return splitIfTooLarge(ids, (part) =>
       this.#transact(async (buffer) => {
         const jobs = await Promise.all(part.map((id) => this.load(buffer, id)));

@@ -21,7 +21,7 @@ const REVIEWED_JOBS = 100;
 export async function refuseJob(jobs: JobStore, attempt: JobAttempt): Promise<void> {
   const nowMs = jobs.bucket.clock.wallMs();
   // A read in the transaction would conflict with each other refusal.
-  const sinceMs = (await jobs.readRefusalMs(attempt.id)) ?? nowMs;
+  const sinceMs = (await jobs.readRefusedSinceMs(attempt.id)) ?? nowMs;
   const pauseMs = Math.min(
     Math.max(Math.ceil((nowMs - sinceMs) * PAUSE_PER_AGE), MIN_PAUSE_MS),
     MAX_PAUSE_MS,
@@ -29,7 +29,7 @@ export async function refuseJob(jobs: JobStore, attempt: JobAttempt): Promise<vo
   await jobs.refuse(attempt, pauseMs);
 }
 
-export class RefusalReviews {
+export class RefusedJobReviews {
   readonly #jobs: JobStore;
   readonly #decode: (id: string, raw: string) => Promise<unknown>;
   readonly #stopping: AbortSignal;
@@ -74,7 +74,7 @@ export class RefusalReviews {
       if (this.#stopping.aborted) return;
       const waits = await Promise.all(page.map(({ member }) => this.#stillWaits(member)));
       const ids = page.filter((_member, at) => !waits[at]).map(({ member }) => member);
-      if (ids.length > 0) await this.#jobs.endRefusals(ids);
+      if (ids.length > 0) await this.#jobs.reofferRefused(ids);
       else if (!isWhole) return;
     }
   }

@@ -23,7 +23,7 @@ import { JobDeliveries } from './deliveries.js';
 import { JobExecution, type JobHandling } from './execution.js';
 import type { JobDelivery, JobStore } from './job-store.js';
 import { parseStopWait } from './options.js';
-import { RefusalReviews } from './refused-jobs.js';
+import { RefusedJobReviews } from './refused-jobs.js';
 import { SuspectRounds, type TakePlan } from './suspect-rounds.js';
 import type { QueueWorker } from './types.js';
 
@@ -56,7 +56,7 @@ export class JobWorker<Value> implements QueueWorker {
   readonly #forgetClosing: (() => void) | undefined;
   readonly #deliveries: JobDeliveries;
   readonly #rounds: SuspectRounds;
-  readonly #reviews: RefusalReviews;
+  readonly #reviews: RefusedJobReviews;
   /** The running jobs, by the ids of their entries. */
   readonly #running = new Map<string, JobExecution<Value>>();
   /** These jobs have outlasted the wait of a suspect. Later ones skip them, or a job that awaits many would wait a lease for each. */
@@ -82,10 +82,10 @@ export class JobWorker<Value> implements QueueWorker {
     this.#forgetClosing = closing && onAbort(closing, () => this.#halt());
     this.#deliveries = new JobDeliveries(jobs, closing);
     this.#rounds = new SuspectRounds(jobs.policy.leaseMs);
-    this.#reviews = new RefusalReviews(jobs, handling.decode, this.#stopping.signal, closing);
+    this.#reviews = new RefusedJobReviews(jobs, handling.decode, this.#stopping.signal, closing);
     void this.#repeat(this.#stopping.signal, (signal) => this.#takeOrWait(signal));
     void this.#repeat(this.#stopping.signal, (signal) => this.#promoteAndWait(signal));
-    void this.#repeat(this.#stopping.signal, (signal) => this.#reviewRefusals(signal));
+    void this.#repeat(this.#stopping.signal, (signal) => this.#reviewRefusedJobs(signal));
     void this.#repeat(this.#halting.signal, (signal) => this.#waitAndVerify(signal));
     this.#startRenewals();
   }
@@ -276,7 +276,7 @@ export class JobWorker<Value> implements QueueWorker {
     await sleepOn(runtime, runtime.random() * PROMOTION_JITTER_MS, signal);
   }
 
-  async #reviewRefusals(signal: AbortSignal): Promise<void> {
+  async #reviewRefusedJobs(signal: AbortSignal): Promise<void> {
     await this.#reviews.reviewOnce();
     await sleepOn(this.#clock, REVIEW_EVERY_MS, signal);
     if (!signal.aborted) await this.#reviews.reviewOldest();

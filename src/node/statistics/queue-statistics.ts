@@ -52,7 +52,7 @@ interface FoundQueue extends LocalBucket {
   readonly lastDeliveredId: StreamId;
   readonly firstPending: PendingEntry | undefined;
   readonly firstDueMs: number;
-  readonly hasRefusals: boolean;
+  readonly hasRefusedJobs: boolean;
 }
 
 const toKey = (name: string, part: string): Buffer => Buffer.from(`queue:${name}:${part}`);
@@ -102,7 +102,7 @@ function findQueue(local: LocalBucket, name: string): FoundQueue | undefined {
       lastDeliveredId: group?.lastId ?? 0n,
       firstPending: group?.pendingRange(0n, MAX_ID, 1)[0],
       firstDueMs: delayed?.members(delayed.spanOfRanks(0, 0))[0]?.score ?? Number.POSITIVE_INFINITY,
-      hasRefusals: keyspace.find(toKey(name, 'refused')) !== undefined,
+      hasRefusedJobs: keyspace.find(toKey(name, 'refused')) !== undefined,
     };
   });
 }
@@ -161,8 +161,8 @@ function findFirstReadyMs(queue: FoundQueue, maxSkipped: number): number {
 }
 
 /** An id stays in the set for a while after a worker has accepted its job. After `maxSkipped` of those, the next one counts. */
-function findFirstRefusalMs(queue: FoundQueue, maxSkipped: number): number {
-  for (let skipped = 0; queue.hasRefusals; skipped++) {
+function findFirstRefusedMs(queue: FoundQueue, maxSkipped: number): number {
+  for (let skipped = 0; queue.hasRefusedJobs; skipped++) {
     const first = probe(queue, (keyspace) => {
       const refused = SortedSet.find(keyspace, toKey(queue.name, 'refused'));
       return refused?.members(refused.spanOfRanks(skipped, skipped))[0];
@@ -190,8 +190,8 @@ export function measureQueues(
 ): QueueReport {
   const { found, isTruncated } = findQueues(buckets);
   const maxSkipped = LIMITS.maxQueueMetricLookups / found.filter(({ jobs }) => jobs.ready > 0).length;
-  const maxSkippedRefusals =
-    LIMITS.maxQueueMetricLookups / found.filter(({ hasRefusals }) => hasRefusals).length;
+  const maxSkippedRefused =
+    LIMITS.maxQueueMetricLookups / found.filter(({ hasRefusedJobs }) => hasRefusedJobs).length;
   const queues = found.map((queue) => {
     const { bucket, name, jobs, firstDueMs } = queue;
     // Only workers promote delayed jobs, so an overdue one counts as ready.
@@ -201,7 +201,7 @@ export function measureQueues(
       queue: name,
       jobs,
       oldestReadyMs: Math.max(wallMs - sinceMs, measureAbandonedMs(queue, clusterMs)),
-      oldestRefusedMs: Math.max(0, wallMs - findFirstRefusalMs(queue, maxSkippedRefusals)),
+      oldestRefusedMs: Math.max(0, wallMs - findFirstRefusedMs(queue, maxSkippedRefused)),
     };
   });
   return { queues, isTruncated };

@@ -156,13 +156,13 @@ export const JOB_TOUR_MUTATIONS = aimAtTours(
       ],
       [
         'waiting-job-does-not-age',
-        'A job that waits for a newer worker is offered every 5 s for ever.',
-        () => patchMethod(STORE, 'readRefusalMs', () => async () => undefined),
+        'A job that waits for a newer worker is offered every 5 s forever.',
+        () => patchMethod(STORE, 'readRefusedSinceMs', () => async () => undefined),
       ],
       [
         'newer-worker-awaits-the-pause',
         'A worker that starts leaves the waiting jobs that it accepts in their pause.',
-        () => patchMethod(STORE, 'endRefusals', () => async () => {}),
+        () => patchMethod(STORE, 'reofferRefused', () => async () => {}),
       ],
       ['waiting-job-warns-each-time', 'Each offer of a waiting job causes a warning.', warnEachTime],
     ],
