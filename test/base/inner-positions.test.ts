@@ -1,7 +1,7 @@
 /** Positions inside a commit, where groups have equal versions or a snapshot is being read. */
 import { expect, test } from 'vitest';
 import { KEY_HASH_END } from '../../src/base/slots.js';
-import { InterruptedCommit, listChangePositions } from '../../src/base/watch/inner-positions.js';
+import { listChangePositions, ResumedCommit } from '../../src/base/watch/inner-positions.js';
 import { encodeWatchPosition } from '../../src/base/watch/position-text.js';
 
 function toText(versions: readonly number[], readTo = KEY_HASH_END, term = 1): string {
@@ -12,10 +12,10 @@ function toText(versions: readonly number[], readTo = KEY_HASH_END, term = 1): s
 const toChanges = (keys: string, version: number) =>
   Array.from(keys, (key) => ({ key: Buffer.from(key), version }));
 
-function interrupt(version: number, previous: string, end: string): InterruptedCommit {
+function interrupt(version: number, previous: string, end: string): ResumedCommit {
   const positions = listChangePositions(toChanges('abc', version), previous, end);
-  expect([positions[2], InterruptedCommit.parse(end)]).toEqual([end, undefined]);
-  return InterruptedCommit.parse(positions[1])!;
+  expect([positions[2], ResumedCommit.parse(end)]).toEqual([end, undefined]);
+  return ResumedCommit.parse(positions[1])!;
 }
 
 test('a commit is read again from just before it, in no group that has stayed at its version', () => {

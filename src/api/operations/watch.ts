@@ -1,6 +1,6 @@
 /** Promise-based watch streams, shared by all client protocols. */
 import { QuoinError } from '../../base/errors.js';
-import { InterruptedCommit, listChangePositions } from '../../base/watch/inner-positions.js';
+import { listChangePositions, ResumedCommit } from '../../base/watch/inner-positions.js';
 import { SNAPSHOT_POSITION, type WatchPosition } from '../../base/watch/position-text.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import type { NodeServer } from '../../node/types.js';
@@ -40,7 +40,7 @@ export class EventStream {
   readonly #stopGuarding: (() => void) | undefined;
   #watch: Watch;
   /** Set until the commit inside which the watch resumes has come again. */
-  #interrupted: InterruptedCommit | undefined;
+  #interrupted: ResumedCommit | undefined;
   /** The position of a watch that resumes inside a commit, until it has delivered an event. */
   #resumedAt: string | undefined;
   #previous: WatchPosition | undefined;
@@ -57,7 +57,7 @@ export class EventStream {
   ) {
     this.clock = clock;
     this.#open = (position) => node.data.watch(bucket, prefix, position, () => this.#wake());
-    this.#interrupted = InterruptedCommit.parse(after);
+    this.#interrupted = ResumedCommit.parse(after);
     this.#watch = this.#open(this.#interrupted?.before ?? after);
     if (this.#interrupted !== undefined) {
       this.#resumedAt = after;
@@ -105,7 +105,7 @@ export class EventStream {
   }
 
   /** Drops all other events, because they come again after the end of the commit. */
-  #takeRest(commit: InterruptedCommit, events: readonly WatchEvent[]): readonly ResumedEvent[] {
+  #takeRest(commit: ResumedCommit, events: readonly WatchEvent[]): readonly ResumedEvent[] {
     const found = events.find(({ kind, changes }) => kind === 'reset' || commit.matches(changes));
     if (found?.kind === 'changes') {
       const { before, end, endText, delivered } = commit;

@@ -80,7 +80,7 @@ export function listChangePositions(
 }
 
 /** The commit inside which a watch resumes. */
-export class InterruptedCommit {
+export class ResumedCommit {
   /** The position from which the commit comes again. */
   readonly before: string;
   readonly end: WatchPosition;
@@ -99,12 +99,12 @@ export class InterruptedCommit {
   }
 
   /** Returns undefined unless the text is an inner position. */
-  static parse(text: string | undefined): InterruptedCommit | undefined {
+  static parse(text: string | undefined): ResumedCommit | undefined {
     const position = text === undefined ? undefined : decodeWatchPosition(text);
     const [progress, ...advances] = position?.groups.filter(({ group }) => group === NOTE_GROUP) ?? [];
     if (position === undefined || progress === undefined) return undefined;
     const groups = position.groups.filter(({ group }) => group !== NOTE_GROUP);
-    return new InterruptedCommit(
+    return new ResumedCommit(
       { ...position, groups },
       progress,
       advances.map(({ term }) => term),

@@ -6,8 +6,8 @@
 import { QuoinError } from '../../base/errors.js';
 import {
   type CommittedChange,
-  InterruptedCommit,
   listChangePositions,
+  ResumedCommit,
 } from '../../base/watch/inner-positions.js';
 import { SNAPSHOT_POSITION } from '../../base/watch/position-text.js';
 import { onAbort, sleepOn } from '../signals.js';
@@ -109,7 +109,7 @@ export class ChangeIterator implements Changes {
   readonly #forgetSignal: (() => void) | undefined;
   #position: string | undefined;
   /** Set until the commit inside which the watch resumes has come again. */
-  #interrupted: InterruptedCommit | undefined;
+  #interrupted: ResumedCommit | undefined;
   #changes: readonly Change[] = [];
   #next = 0;
   /** Serializes calls of `next`. */
@@ -126,7 +126,7 @@ export class ChangeIterator implements Changes {
     this.#signal = signal;
     this.#forgetSignal = signal && onAbort(signal, () => this.#end());
     if (signal?.aborted === true) this.#end();
-    this.#interrupted = InterruptedCommit.parse(after);
+    this.#interrupted = ResumedCommit.parse(after);
     this.#position = this.#interrupted?.before ?? after;
     this.begun = after === undefined || signal?.aborted === true ? this.#fetchChanges() : Promise.resolve();
     this.#lastNext = this.begun.catch((error: unknown) => {
@@ -209,7 +209,7 @@ export class ChangeIterator implements Changes {
   }
 
   /** Drops all other changes, because they come again after the end of the commit. */
-  #takeRest(interrupted: InterruptedCommit, { changes, position }: ChangesPage): Change[] {
+  #takeRest(interrupted: ResumedCommit, { changes, position }: ChangesPage): Change[] {
     const { before, endText, delivered } = interrupted;
     const found = [...groupByCommit(changes)].find(
       (commit) => commit[0]!.type === 'reset' || interrupted.matches(toCommittedChanges(commit)),
