@@ -32,7 +32,7 @@ export function openSqlite(directory: string) {
   const selectRow = database.prepare('SELECT * FROM users WHERE id = ?');
   const selectPage = database.prepare(`SELECT * FROM users WHERE team = ? ORDER BY id LIMIT ${PAGE_ROWS}`);
   let rows = 0;
-  const insertRow = (): void => insert.run(toUser(rows++));
+  const insertRow = (): void => void insert.run(toUser(rows++));
   const getRow = (count: number): void => checkFound(selectRow.get(count % STORED_ROWS) !== undefined);
   const readAll = (): void => {
     let count = 0;

@@ -95,7 +95,7 @@ function load(): { readonly root: protobuf.Root; readonly files: readonly Schema
     };
   });
   for (const { messageType } of file) useCamelCase(messageType);
-  const root = protobuf.Root.fromDescriptor(set as descriptor.IFileDescriptorSet);
+  const root = protobuf.Root.fromDescriptor({ file: set.file });
   root.resolveAll();
   forgetDefaults(root);
   return { root, files };
