@@ -57,12 +57,12 @@ function countWords(value: unknown, counts: WordCounts = new Map(), seen = new S
   return counts;
 }
 
-function isEncodingOf(text: string, bytes: Uint8Array): boolean {
+function encodesBytes(text: string, bytes: Uint8Array): boolean {
   return (['base64', 'hex', 'utf8'] as const).some((encoding) => Buffer.from(text, encoding).equals(bytes));
 }
 
 /** Returns whether a text has the significant digits of a number, or is its time in seconds or milliseconds. */
-function isTextOf(number: number, text: string): boolean {
+function matchesText(number: number, text: string): boolean {
   const toSignificant = (digits: string): string => digits.replaceAll(/\D/g, '').replace(/^0+/, '');
   const [own, other] = [toSignificant(String(number)), toSignificant(text)];
   if (other.startsWith(own) && !/[1-9]/.test(other.slice(own.length))) return true;
@@ -72,16 +72,16 @@ function isTextOf(number: number, text: string): boolean {
 
 function isOtherForm(stored: string | number, read: unknown): boolean {
   const text = String(stored);
-  if (typeof read === 'string' && typeof stored === 'number' && isTextOf(stored, read)) return true;
+  if (typeof read === 'string' && typeof stored === 'number' && matchesText(stored, read)) return true;
   if (typeof read === 'string')
     return (
       splitWords(text).join('') === splitWords(read).join('') ||
-      (read !== '' && isEncodingOf(text, Buffer.from(read)))
+      (read !== '' && encodesBytes(text, Buffer.from(read)))
     );
   if (typeof read === 'boolean') return BOOLEAN_TEXT.test(text);
-  if (typeof read === 'number') return toDigits(Number(stored)) === toDigits(read) || isTextOf(read, text);
+  if (typeof read === 'number') return toDigits(Number(stored)) === toDigits(read) || matchesText(read, text);
   if (typeof read !== 'object' || read === null) return false;
-  if (getTypeTag(read) === 'Uint8Array') return isEncodingOf(text, read as Uint8Array);
+  if (getTypeTag(read) === 'Uint8Array') return encodesBytes(text, read as Uint8Array);
   // The result of parsing JSON has the value, and so does an instance such as a date or an amount.
   if (Array.isArray(read) || !isInstance(read)) return /^\s*(\[.*\]|\{.*\})\s*$/s.test(text);
   return Object.values(read).every((field) => typeof field !== 'string' || field.length < MIN_DIGEST_LENGTH);
