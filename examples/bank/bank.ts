@@ -11,7 +11,6 @@ export async function openBank(store: Store) {
   const accounts = bucket.table('accounts', Account, {
     key: ['id'],
     unique: { byEmail: ['email'] },
-    version: 1,
   });
   const notices = bucket.queue('notices', Notice);
   await accounts.prepare();

@@ -1,9 +1,9 @@
 /** Makes 100 concurrent transfers between two accounts. */
-import { open } from 'quoin';
+import { Quoin } from 'quoin';
 import { openBank } from './bank.js';
 
-await using store = await open(process.env.QUOIN_URL ?? './.data');
-const bank = await openBank(store);
+const db = new Quoin(process.env.QUOIN_URL ?? './.data');
+const bank = await openBank(db);
 await using worker = bank.deliverNotices();
 const ensureAccount = async (email: string) =>
   (await bank.findByEmail(email)) ?? (await bank.openAccount(email, 10_000));

@@ -1,6 +1,6 @@
 /** One instance of the shop, with a Quoin node inside. README.md lists the settings. */
 import { once } from 'node:events';
-import { open, type Store, startNode } from 'quoin';
+import { Quoin, type Store, startNode } from 'quoin';
 import { buckets, createApp } from './app.js';
 
 /** How long a stop waits for requests in progress. */
@@ -17,11 +17,13 @@ const { SESSION_SECRET: secret = 'for trying out only, never in production' } = 
 async function openStore(): Promise<Store> {
   const listen = { resp: `${host}:0`, http: `${host}:${httpPort}`, grpc: `${host}:${peerPort}` };
   const options = { listen, cluster: { join: join?.split(',') }, buckets };
-  if (id !== undefined || join === undefined) return await open(dataDir, { ...options, node: { id } });
   // A fixed few instances of a cluster have an id and hold the data. All others only coordinate, and may be killed at any time.
-  const node = await startNode({ ...options, node: { roles: ['coordinator'] } });
-  await node.ready();
-  return node;
+  const store =
+    id !== undefined || join === undefined
+      ? new Quoin(dataDir, { ...options, node: { id } })
+      : await startNode({ ...options, node: { roles: ['coordinator'] } });
+  await store.ready();
+  return store;
 }
 
 await using store = await openStore();

@@ -422,7 +422,7 @@ export const ERRORS = {
     definite: true,
     retriable: false,
     remedy:
-      'Another process uses this data directory; stop it or choose another directory. Programs can share a store if each calls open(directory, { shared: true }).',
+      'Another process uses this data directory; stop it or choose another directory. Programs share a store if each uses a Quoin without ports and without { shared: false }.',
   },
   DIRECTORY_LOST: {
     resp: 'ERR',
@@ -430,7 +430,7 @@ export const ERRORS = {
     definite: false,
     retriable: false,
     remedy:
-      'Put the directory back, and a store from open() serves again. Otherwise open the store or start the node again, to use what is at that path now. Stop it before you remove, move or replace its directory.',
+      'Put the directory back, and a Quoin serves again. Otherwise open the store or start the node again, to use what is at that path now. Stop it before you remove, move or replace its directory.',
   },
   DIRECTORY_DAMAGED: {
     resp: 'ERR',

@@ -17,7 +17,7 @@ import { checkBucketName } from './bucket/arguments.js';
 import type { Bucket } from './bucket/bucket.js';
 import { BucketHandle } from './bucket/bucket-handle.js';
 import { Computations } from './bucket/computations.js';
-import { requestBucket } from './bucket/create-bucket.js';
+import { createBucketTogether, requestBucket } from './bucket/create-bucket.js';
 import { ClientChannels } from './channels/channels.js';
 import { ClusterChannelConnector } from './channels/connector.js';
 import { isRedisAddress } from './discovery/node-selector.js';
@@ -195,8 +195,8 @@ function createClient(options: ConnectOptions, locateSocket?: LocateSocket): Cli
     url: nodes.find(isRedisAddress)?.url,
     bucket: (name = defaultBucket, handling) =>
       nearCaches.getHandle(openBucket(checkBucketName(name)), handling),
-    createBucket: async (policy, { signal } = {}) => {
-      await requestBucket(caller, policy, signal);
+    createBucket: async (policy, creating) => {
+      await createBucketTogether(policy, creating, (wanted, signal) => requestBucket(caller, wanted, signal));
       return openBucket(policy.name);
     },
     publish: (channel, message, publishing) => channels.publish(channel, message, publishing),

@@ -1,13 +1,13 @@
-/** `open` for the address of a running cluster. */
+/** Opens the store of a `Quoin` at the address of a running cluster. */
 
 import { QuoinError } from '../base/errors.js';
 import type { BucketOptions } from './bucket/create-bucket.js';
 import { hasErrorCode } from './bucket/key-errors.js';
-import { type Client, type ConnectOptions, connect } from './client.js';
+import { type ConnectOptions, connect } from './client.js';
 import { NEVER } from './collections/waiting.js';
 import { warn } from './known-options.js';
 import { abortableDelay } from './signals.js';
-import { createBucketTogether, type Store } from './store.js';
+import type { Store } from './store.js';
 
 export interface OpenUrlOptions extends Omit<ConnectOptions, 'nodes'> {
   /** Buckets to create if they are missing. */
@@ -27,7 +27,7 @@ export function isClusterAddress(location: string): boolean {
 export function parseStoreLocation(location: string | URL): string {
   const text = typeof location === 'object' ? location?.href : location;
   if (typeof text === 'string' && text.trim() !== '') return text;
-  throw new QuoinError('WRONG_ARGUMENTS', `open needs a URL or a directory, not ${JSON.stringify(text)}`);
+  throw new QuoinError('WRONG_ARGUMENTS', `a store needs a URL or a directory, not ${JSON.stringify(text)}`);
 }
 
 async function ensureListedBucket(store: Store, policy: BucketOptions, attempt = 1): Promise<void> {
@@ -73,14 +73,5 @@ export async function openUrl(
       'WRONG_ARGUMENTS',
       "quoin/client opens a URL such as redis://host:7001; for a directory, import from 'quoin'",
     );
-  return await prepareStore(toStore(connect({ ...options, nodes: [location] })), buckets);
-}
-
-/** Gives a client the defaults of `open`. */
-export function toStore(client: Client): Store {
-  return {
-    ...client,
-    createBucket: (policy, creating) => createBucketTogether(client, policy, creating),
-    close: async () => client.close(),
-  };
+  return await prepareStore(connect({ ...options, nodes: [location] }), buckets);
 }

@@ -33,6 +33,7 @@ import {
   readLayout,
   writeLayout,
 } from './cluster-layout.js';
+import { checkStoreDirectory } from './directory-path.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { addressesFrom, freeAddresses, START_ATTEMPTS } from './ports.js';
 import { type StartNodeOptions, toNodeConfiguration } from './start.js';
@@ -166,6 +167,7 @@ export async function startCluster(given: StartClusterOptions = {}): Promise<Emb
     typeof given.dir === 'string' && given.dir !== '' ? { ...given, dir: resolve(given.dir) } : given;
   checkPreset(options.preset);
   const { dir, basePort, preset } = options;
+  if (typeof given.dir === 'string' && given.dir !== '') checkStoreDirectory(nodeDirectory(given.dir, 0));
   const stored = dir === undefined ? undefined : readLayout(dir);
   if (dir !== undefined && stored !== undefined && hasFormed(dir, stored.nodes.length)) {
     checkAgainst(stored, options);

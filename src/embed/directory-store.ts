@@ -1,4 +1,4 @@
-/** The store that one call of `open` returns for a directory. Closing it ends its own work, and leaves other stores on its node alone. */
+/** The store behind one `Quoin` on a directory. Closing it ends its own work, and leaves other stores on its node alone. */
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { invariant, QuoinError } from '../base/errors.js';
@@ -10,7 +10,7 @@ import { Computations } from '../client/bucket/computations.js';
 import { ClientChannels } from '../client/channels/channels.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import { linkSignals, unlessAborted } from '../client/signals.js';
-import { createBucketTogether, type Store } from '../client/store.js';
+import type { Store } from '../client/store.js';
 import { SYSTEM_CLOCK } from '../client/timers.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
@@ -19,11 +19,11 @@ import { createSwitchingTransport } from './restart/switching-transport.js';
 import type { NodeReference } from './shared-nodes.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';
 
-/** The store that `open` returns. */
+/** A store that can write a backup, as a `Quoin` can. */
 export interface OpenedStore extends Store {
   /**
    * Writes all buckets of a directory to a file for `quoin restore`, while the store serves. An existing file is replaced once the
-   * new one is complete. A store at a URL rejects with NOT_SUPPORTED.
+   * new one is complete. A store at a URL rejects with NOT_SUPPORTED, and a directory without a store with FOREIGN_DIRECTORY.
    */
   backup(file: string | URL, options?: CallOptions): Promise<void>;
 }
@@ -130,9 +130,7 @@ export function createDirectoryStore(
     bucket,
     createBucket: async (policy, options) => {
       signal.throwIfAborted();
-      const creating =
-        backend.attached?.createBucket(policy, options) ?? createBucketTogether(getNode(), policy, options);
-      return bucket((await creating).name);
+      return bucket((await (backend.attached ?? getNode()).createBucket(policy, options)).name);
     },
     backup: backups.start,
     publish: (channel, message, options) => (backend.attached ?? channels).publish(channel, message, options),

@@ -24,7 +24,7 @@ import { checkBucketName } from '../client/bucket/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
-import { type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
+import { type BucketOptions, createBucketTogether, toPolicyJson } from '../client/bucket/create-bucket.js';
 import { ClientChannels } from '../client/channels/channels.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { callHook, warn } from '../client/known-options.js';
@@ -238,11 +238,13 @@ export class EmbeddedNode implements Store {
     await (Number.isFinite(timeoutMs) ? waiting : this.#warnWhile(waiting));
   }
 
-  async createBucket(policy: BucketOptions, { signal }: CallOptions = {}): Promise<Bucket> {
-    const plain = toPolicyJson(policy);
-    // The schemas take long to load, and this thread usually has them already.
-    const { parseWantedBucket } = await import('./configuration-check.js');
-    await this.#request({ kind: 'create-bucket', bucket: parseWantedBucket(plain) }, signal);
+  async createBucket(policy: BucketOptions, options?: CallOptions): Promise<Bucket> {
+    await createBucketTogether(policy, options, async (wanted, signal) => {
+      const plain = toPolicyJson(wanted);
+      // The schemas take long to load, and this thread usually has them already.
+      const { parseWantedBucket } = await import('./configuration-check.js');
+      await this.#request({ kind: 'create-bucket', bucket: parseWantedBucket(plain) }, signal);
+    });
     return this.bucket(policy.name);
   }
 
@@ -310,6 +312,19 @@ export class EmbeddedNode implements Store {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /**
+   * Stops the node while this thread exits, and can no longer await anything. Returns whether the node has closed its files.
+   * @internal
+   * @deprecated Only Quoin itself should use this.
+   */
+  stopBlocking(): boolean {
+    if (!this.running) return false;
+    this.#stopping = true;
+    const stopped = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+    this.#post({ kind: 'stop', stopped });
+    return Atomics.wait(stopped, 0, 0, this.#stopTimeoutMs) !== 'timed-out';
   }
 
   /**

@@ -74,6 +74,8 @@ export class NodeRunner {
   readonly #early: ToWorker[] = [];
   /** The buckets of the options that have not been created or compared yet. */
   #wantedBuckets: readonly BucketSpecification[];
+  /** The names of those whose options leave `keys` open. They also fit a bucket that exists with other keys. */
+  readonly #bucketsWithAnyKeys: ReadonlySet<string>;
   #isCreatingBucket = false;
   #requestStop: () => void = () => {};
   #isStopRequested = false;
@@ -126,6 +128,9 @@ export class NodeRunner {
       listed
         .filter(({ name }) => name === bucket.name)
         .map(({ keys }) => ({ ...bucket, ...(keys && { keys }) })),
+    );
+    this.#bucketsWithAnyKeys = new Set(
+      listed.filter(({ keys }) => keys === undefined).map(({ name }) => name),
     );
     this.#stopRequested = new Promise((resolve) => {
       this.#requestStop = () => resolve(undefined);
@@ -298,7 +303,12 @@ export class NodeRunner {
     this.#isCreatingBucket = true;
     for (const bucket of this.#wantedBuckets) {
       try {
-        await ensureBucket(node, bucket);
+        const { keys: _, ...anyKeys } = bucket;
+        await ensureBucket(node, bucket).catch((error: unknown) => {
+          if (!this.#bucketsWithAnyKeys.has(bucket.name) || node.data.bucketByName(bucket.name) === undefined)
+            throw error;
+          return ensureBucket(node, anyKeys);
+        });
       } catch (error) {
         // The next check tries again.
         if (error instanceof QuoinError && UNDECIDED.has(error.code)) break;

@@ -42,7 +42,8 @@ export type ToWorker =
   | { readonly kind: 'cancel'; readonly id: number }
   /** A Redis-protocol connection to a node without ports. */
   | { readonly kind: 'connect'; readonly port: MessagePort }
-  | { readonly kind: 'stop' };
+  /** A caller that blocks gets a 1 in `stopped` once the node has closed its files. */
+  | { readonly kind: 'stop'; readonly stopped?: Int32Array };
 
 export type FromWorker =
   /** Sent again when the node joins its cluster as a new node. */

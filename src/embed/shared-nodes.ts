@@ -1,9 +1,10 @@
 /**
- * The nodes that `open` has started, one for each directory. A hot reload runs an application's modules again, and perhaps this
+ * The nodes that instances of `Quoin` have started, one for each directory. A hot reload runs an application's modules again, and perhaps this
  * one, so the table is kept on `process`.
  *
  * Invariant: a node starts only after the previous one in its directory has ended.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { asError } from '../base/errors.js';
 import { warn } from '../client/known-options.js';
 import { unlessAborted } from '../client/signals.js';
@@ -16,12 +17,13 @@ import {
   readLockIdentity,
 } from '../env/real/locking/held-lock.js';
 import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
+import { stopAtProcessEnd } from './lazy/process-end.js';
 
 const TABLE = Symbol.for('quoin.shared-nodes');
 
 interface SharedNode {
   readonly starting: Promise<EmbeddedNode>;
-  /** The options with which the node was started, as text. */
+  /** The options with which the node was started, as a JSON object. */
   readonly settings: string;
   references: number;
   /** The number of references that keep the process alive. */
@@ -48,6 +50,15 @@ export function hasSharedNodes(): boolean {
 
 export function hasSharedNode(directory: string): boolean {
   return getTable().has(directory);
+}
+
+/** Returns the names of the options in which this thread's node of the directory differs from `settings`, if it has one. */
+export function findOtherSettings(directory: string, settings: string): string[] {
+  const parse = (text: string) => JSON.parse(text) as Record<string, unknown>;
+  const [running, wanted] = [parse(getTable().get(directory)?.settings ?? settings), parse(settings)];
+  return Object.keys({ ...running, ...wanted }).filter(
+    (name) => !isDeepStrictEqual(running[name], wanted[name]),
+  );
 }
 
 /** Returns undefined if the lock cannot be read. The node then notices a loss by itself. */
@@ -88,8 +99,6 @@ export async function referenceNode(
     await node.ended;
     return await referenceNode(directory, settings, start, holdsProcess);
   }
-  if (shared.settings !== settings)
-    warn(`open: ${directory} is already open with other options; the new ones apply after a restart`);
   if (holdsProcess) shared.holders++;
   node.setHoldsProcess(shared.holders > 0);
   const release = async (): Promise<void> => {
@@ -115,6 +124,7 @@ export async function startReadyNode(
     await node.close();
     throw error;
   }
+  stopAtProcessEnd(node);
   void node.ended.then((error) => {
     if (error !== undefined) warn(`the node in ${node.dataDir} has ended: ${error.message}`);
   });
@@ -128,6 +138,7 @@ export async function startHoldingLock(
 ): Promise<EmbeddedNode> {
   try {
     const node = await start(lock.held);
+    stopAtProcessEnd(node, () => lock.release());
     node.ended.then(() => lock.release()).catch((error: unknown) => warn(asError(error).message));
     return node;
   } catch (error) {

@@ -1,9 +1,10 @@
 /** The embedding API for one node: its options, which are the keys of the configuration file, and its start. */
-import { resolve } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import { warn } from '../client/known-options.js';
+import { withKeysTogether } from '../client/bucket/create-bucket.js';
 import type { NodeConfiguration } from '../config/types.js';
+import { checkStoreDirectory } from './directory-path.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { isEphemeral, newEphemeralId } from './ephemeral.js';
 import type { NodeSettings } from './node-settings.js';
@@ -42,7 +43,9 @@ export async function toNodeConfiguration(
   options: StartNodeOptions,
   origin: string,
 ): Promise<NodeConfiguration> {
-  const { logger: _, ...keys } = options;
+  const { logger: _, buckets, ...rest } = options;
+  const canKeepTogether = (rest.cluster?.topology ?? 'managed') === 'managed' && Array.isArray(buckets);
+  const keys = { ...rest, buckets: canKeepTogether ? buckets.map(withKeysTogether) : buckets };
   let plain: unknown;
   try {
     // Converts the options to the content of a file: members that are undefined are left out.
@@ -52,7 +55,10 @@ export async function toNodeConfiguration(
     throw new QuoinError('CONFIG_INVALID', `${origin}: the options are not plain data: ${reason}`, { cause });
   }
   if (options.log?.format !== undefined)
-    warn(`${origin}: log.format has no effect; the logger formats the lines`);
+    throw new QuoinError(
+      'CONFIG_INVALID',
+      `${origin}: log.format: leave it out; the logger formats the lines`,
+    );
   const { buildFromValue } = await import('./configuration-check.js');
   const rules = options.security?.users === undefined ? undefined : await import('../access/rules.js');
   return withAbsolutePaths(buildFromValue(plain, origin, rules?.parseUser));
@@ -115,8 +121,10 @@ async function startEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNod
   const choose = (server: 'resp' | 'http' | 'grpc'): string =>
     options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];
   const listen = { ...given.listen, resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };
-  if (!isEphemeral(options.node, { ...given, listen }))
+  if (!isEphemeral(options.node, { ...given, listen })) {
+    checkStoreDirectory(options.node?.dataDir ?? relative('.', given.node.dataDir));
     return await startOnFreePorts(given, (bound) => waitUntilStarted(new EmbeddedNode(bound, embedding)));
+  }
   return await startOnFreePorts({ ...given, listen }, (bound) => {
     const id = newEphemeralId(given);
     const temporary = new TemporaryDirectory('quoin-coordinator-');

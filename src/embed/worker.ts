@@ -14,23 +14,34 @@ const port = parentPort;
 /** The threads of Deno do not share their descriptors, and neither runtime has the pool of Node.js. */
 const offPool = isBunOrDeno() ? undefined : { files: new FileThreads(), lookup: createPeerLookup() };
 let runner: NodeRunner | undefined;
+let running: Promise<void> | undefined;
 
 /** The thread ends once nothing listens. Deno's port has no `close`. */
 function stopListening(): void {
   port.off('message', receive);
 }
 
+function reportStop(stopped: Int32Array): void {
+  // The exiting thread parks this one next, and would wait in vain for one that no longer listens.
+  port.on('message', receive);
+  Atomics.store(stopped, 0, 1);
+  Atomics.notify(stopped, 0);
+}
+
 function receive(message: WorkerStart | ToWorker | Int32Array | null): void {
   if (message === null) stopListening();
   else if (message instanceof Int32Array) parkThread(message);
-  else if ('kind' in message) runner?.receive(message);
-  else {
+  else if ('kind' in message) {
+    const stopped = message.kind === 'stop' ? message.stopped : undefined;
+    if (stopped !== undefined) void running?.then(() => reportStop(stopped));
+    runner?.receive(message);
+  } else {
     runner = new NodeRunner(
       message,
       (reply, transfer = []) => port.postMessage(reply, [...transfer]),
       offPool,
     );
-    void runner.run().finally(stopListening);
+    running = runner.run().finally(stopListening);
   }
 }
 

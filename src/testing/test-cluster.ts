@@ -7,7 +7,7 @@ import { QuoinError } from '../base/errors.js';
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../base/eventual-version.js';
 import { checkBucketName } from '../client/bucket/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
-import { type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
+import { type BucketOptions, createBucketTogether, toPolicyJson } from '../client/bucket/create-bucket.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import type { Substitution } from '../client/lazy/substitution.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
@@ -60,14 +60,16 @@ export class RunningTestCluster implements TestCluster {
     return this.#bucket(undefined, name, options);
   }
 
-  async createBucket(policy: BucketOptions, { signal }: CallOptions = {}): Promise<Bucket> {
-    const plain = toPolicyJson(policy);
-    // A killed node would never respond, so this is serialized with the injected faults.
-    const creating = this.#inOrder(async () => {
-      signal?.throwIfAborted();
-      await this.#thread.send({ kind: 'create-bucket', node: this.#generation.node().id, policy: plain });
+  async createBucket(policy: BucketOptions, options?: CallOptions): Promise<Bucket> {
+    await createBucketTogether(policy, options, (wanted, signal) => {
+      const plain = toPolicyJson(wanted);
+      // A killed node would never respond, so this is serialized with the injected faults.
+      const creating = this.#inOrder(async () => {
+        signal?.throwIfAborted();
+        await this.#thread.send({ kind: 'create-bucket', node: this.#generation.node().id, policy: plain });
+      });
+      return signal === undefined ? creating : unlessAborted(creating, signal);
     });
-    await (signal === undefined ? creating : unlessAborted(creating, signal));
     return this.bucket(policy.name);
   }
 

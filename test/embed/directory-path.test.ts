@@ -1,12 +1,12 @@
-/** `open` creates no local store for a mistyped address. */
+/** No entry point creates a local store for a mistyped address or path. */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { parseDirectoryPath } from '../../src/embed/directory-path.js';
-import { open } from '../../src/embed/open.js';
+import { checkStoreDirectory, parseDirectoryPath } from '../../src/embed/directory-path.js';
+import { open, Quoin, startCluster, startNode } from '../../src/index.js';
 import { posixTest } from '../support/posix-test.js';
 
 beforeEach(() => {
@@ -31,6 +31,9 @@ test.each([
   ...['redis:/app:secret@host', 'redis//host', 'redis/host:7001', 'redis;//host', 'redis:\\\\host'],
   ...['localhost', '127.0.0.1/0', 'secret@db.example.com', 'quoin.default.svc.cluster.local'],
   ...['$QUOIN_URL', '%QUOIN_URL%', '~/data', ':memory:', 'undefined', 'undefined/data', '[object Object]'],
+  ...['quoin-clients', 'db-1', 'quoin-0.quoin', 'n1,n2,n3', 'db-1/shop', 'data'],
+  ...['./data\r', './data\n', './data ', './data"', './data;', './data # local', './data\u200b', './data/\r'],
+  ...['./$STAGE/data', './data/undefined', '\ufeff./data'],
   ...['file:./quoin-relative', 'file://app:secret@host/data'],
 ])('%j is rejected, creates no file, and leaks no password', async (location) => {
   const error = await open(location).catch((thrown: unknown) => thrown);
@@ -40,21 +43,10 @@ test.each([
 });
 
 test.each([
-  ...[
-    'data',
-    '.quoin',
-    'app.db',
-    'redis',
-    'redis/data',
-    '2027',
-    'données',
-    "ada's data (2)",
-    'data@2',
-    'runs/10:30',
-  ],
+  ...['.quoin', '.data/quoin', './données', "./ada's data (2)", './data@2', './runs/#1'],
   ...['.', '..', './data-10:30', '../localhost', '/', '/var/a:b@c', 'C:\\', 'c:/data', '\\\\server\\share'],
 ])('%j is accepted as a directory path', (location) => {
-  expect(parseDirectoryPath(location)).toBe(location);
+  expect(checkStoreDirectory(parseDirectoryPath(location))).toBe(resolve(location));
 });
 
 test('a file: URL is converted to a directory path', () => {
@@ -70,4 +62,40 @@ posixTest('a path that looks like an address opens with a warning if it holds a 
   writeFileSync('host:7001/0/node.json', '');
   expect(parseDirectoryPath('host:7001/0')).toBe('host:7001/0');
   expect(warning).toHaveBeenCalledOnce();
+});
+
+function fakeStore(directory: string): void {
+  mkdirSync(directory, { recursive: true });
+  for (const file of ['node.json', 'cluster.json']) writeFileSync(join(directory, file), '');
+}
+
+posixTest(
+  'a store that exists opens under a bare or a damaged name, and so does a folder that was made for it',
+  () => {
+    const warning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    onTestFinished(() => warning.mockRestore());
+    for (const name of ['db-1', './data\r']) fakeStore(name);
+    mkdirSync('./$STAGE');
+    for (const name of ['db-1', './data\r', './$STAGE/data'])
+      expect(checkStoreDirectory(parseDirectoryPath(name))).toBe(resolve(name));
+    expect(warning).not.toHaveBeenCalled();
+  },
+);
+
+test.each<[string, (path: string) => Promise<unknown>]>([
+  ['open', open],
+  ['startNode', (dataDir) => startNode({ node: { dataDir } })],
+  ['startCluster', (dir) => startCluster({ dir })],
+])('%s creates no store in a build, in another store, or at a damaged path', async (_, start) => {
+  fakeStore('store');
+  await expect(start('./.next/data')).rejects.toThrow('the next build clears');
+  await expect(start('./store/inner')).rejects.toThrow('inside the store');
+  await expect(start('./data\r')).rejects.toThrow('invisible character');
+  expect(readdirSync('.', { recursive: true })).toHaveLength(3);
+});
+
+test('a backup of a directory without a store rejects, and creates nothing', async () => {
+  await using db = new Quoin('./.data/quoin');
+  await expect(db.backup('shop.backup')).rejects.toMatchObject({ code: 'FOREIGN_DIRECTORY' });
+  expect(readdirSync('.')).toEqual([]);
 });

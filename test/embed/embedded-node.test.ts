@@ -153,7 +153,7 @@ describe('calls to an embedded node', () => {
 
   test('that change the cluster get its reply, or an unknown outcome when the thread dies', async () => {
     const node = newNode();
-    const create = () => outcome(node.createBucket({ name: 'orders' }));
+    const create = () => outcome(node.createBucket({ name: 'orders', keys: 'together' }));
     const results = [create(), create()];
     await expect.poll(() => thread.messages.length).toBe(2);
     thread.say({ kind: 'reply', id: 1, error: { code: 'BUCKET_EXISTS', message: 'exists' } });

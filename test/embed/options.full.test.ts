@@ -26,7 +26,7 @@ describe('options of a node', () => {
       listen: { resp: '127.0.0.1:1', http: '127.0.0.1:2', grpc: '127.0.0.1:3' },
       cluster: { name: 'test', join: ['127.0.0.1:3', '127.0.0.1:4'], electionTimeout: '2s' },
       storage: { checkpointInterval: '30s' },
-      buckets: [{ name: 'sessions', engine: 'memory', ttl: '30m' }],
+      buckets: [{ name: 'sessions', engine: 'memory', ttl: '30m', keys: 'spread' }],
       limits: { maxValueBytes: '1mb' },
     };
     expect(await toNodeConfiguration(options, 'test')).toEqual(
@@ -84,6 +84,7 @@ describe('options of a cluster', () => {
     [{ nodes: 0 }, 'nodes must be a whole number'],
     [{ nodes: 1.5 }, 'nodes must be a whole number'],
     [{ basePort: 65_000 }, 'basePort must be a whole number'],
+    [{ log: { format: 'json' } }, 'log.format'],
     [{ buckets: [{ name: '!' }] }, 'buckets[0].name'],
   ])('%j are rejected before any file is created', async (options, issue) => {
     await expect(startCluster({ dir: join(directory, 'new'), ...options })).rejects.toMatchObject({

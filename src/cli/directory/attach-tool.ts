@@ -93,5 +93,5 @@ export async function attachTool(
     const configuration = isNew ? configureNewStore(directory) : readConfiguration(directory);
     return startReadyNode(configuration, { opensPorts: false, sharedLock });
   };
-  return await Attachment.open({ directory, settings: '', timeoutMs, isTool: true, start });
+  return await Attachment.open({ directory, settings: '{}', timeoutMs, isTool: true, start });
 }

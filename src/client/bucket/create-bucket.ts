@@ -3,9 +3,11 @@
 import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
 import { JsonCall } from '../calls/json-call.js';
+import { KnownOptions } from '../known-options.js';
 import type { CallDispatcher } from '../transport/call-dispatcher.js';
 import { checkBucketName } from './arguments.js';
 import type { Bucket, CallOptions } from './bucket.js';
+import { hasErrorCode } from './key-errors.js';
 
 /** The name and policy of a bucket, with the keys of `buckets` in the configuration file. */
 export interface BucketOptions {
@@ -15,9 +17,8 @@ export interface BucketOptions {
   /** Default: `lmdb`. */
   readonly engine?: 'memory' | 'lmdb' | 'rocksdb';
   /**
-   * With `together`, all keys are in one group, and a transaction may use any of them. That is the default of `Quoin` and `open`,
-   * except for `quorum` buckets, sharded stores and rings. Elsewhere the default is `spread` over all groups, except for `default`
-   * and the numbered databases with `raft`.
+   * With `together`, all keys are in one group, and a transaction may use any of them. That is the default, except for `quorum`
+   * buckets, sharded stores and rings, whose keys are `spread` over all groups. A bucket that exists keeps its own.
    */
   readonly keys?: 'spread' | 'together';
   /** Time to live for keys written without one, with its unit: `30m`. Default: none. */
@@ -63,6 +64,35 @@ export function toPolicyJson(policy: BucketOptions): JsonObject {
     return JSON.parse(JSON.stringify(policy)) as JsonObject;
   } catch (cause) {
     throw new QuoinError('WRONG_ARGUMENTS', 'the policy of a bucket must be plain data', { cause });
+  }
+}
+
+/** Applies the default: keys live together wherever the replication allows it. */
+export function withKeysTogether(policy: BucketOptions): BucketOptions {
+  // An invalid policy is left to the check that explains it.
+  if (typeof policy !== 'object' || policy === null) return policy;
+  return policy.keys !== undefined || policy.replication === 'quorum'
+    ? policy
+    : { ...policy, keys: 'together' };
+}
+
+const CREATE_OPTIONS = new KnownOptions<CallOptions>('createBucket', { signal: true });
+
+/** Calls `create` with that default. Unless the policy names `keys`, it also fits a bucket or a store whose keys are spread. */
+export async function createBucketTogether(
+  policy: BucketOptions,
+  options: CallOptions | undefined,
+  create: (policy: BucketOptions, signal: AbortSignal | undefined) => Promise<void>,
+): Promise<void> {
+  CREATE_OPTIONS.check(options);
+  const preferred = withKeysTogether(policy);
+  try {
+    await create(preferred, options?.signal);
+  } catch (error) {
+    if (preferred === policy || !hasErrorCode(error, 'BUCKET_EXISTS', 'NOT_SUPPORTED')) throw error;
+    await create({ ...policy, keys: 'spread' }, options?.signal).catch((second: unknown) => {
+      throw hasErrorCode(second, 'BUCKET_EXISTS') ? error : second;
+    });
   }
 }
 

@@ -24,7 +24,7 @@ import { NearCaches } from '../near-cache/near-caches.js';
 import type { HandleOptions } from '../near-cache/options.js';
 import { isClusterAddress, type OpenUrlOptions, parseStoreLocation } from '../open-url.js';
 import type { JobQueue, QueueOptions } from '../queues/types.js';
-import { createBucketTogether, type Store, withKeysTogether } from '../store.js';
+import type { Store } from '../store.js';
 import type {
   IndexFields,
   KeyFields,
@@ -36,9 +36,9 @@ import type {
 import type { Transaction } from '../transactions/types.js';
 import { DeclaredTables } from './declared-tables.js';
 import { LazyBucket } from './lazy-bucket.js';
-import { LazyStore, type StoreSource } from './lazy-store.js';
+import { type LazyCallOptions, LazyStore, type StoreSource } from './lazy-store.js';
 import { subscribeLazily } from './lazy-subscription.js';
-import { SUBSTITUTE, type Substitution } from './substitution.js';
+import { noteSubstituted, SUBSTITUTE, type Substitution } from './substitution.js';
 
 const CALL_OPTIONS = new KnownOptions<CallOptions>('a store', { signal: true });
 
@@ -57,12 +57,14 @@ export abstract class BaseQuoin implements Store {
   readonly #tables: DeclaredTables;
   readonly #default: LazyBucket;
   readonly #nearCaches = new NearCaches();
+  readonly #location: string | undefined;
   #lazy: LazyStore;
 
   protected constructor(location: string | URL, options: OpenUrlOptions, source: StoreSource) {
     TLS_OPTIONS.check(options.tls);
     const name = findDefaultBucket(location);
     this.#buckets = options.buckets ?? [];
+    this.#location = source.location;
     this.#lazy = new LazyStore(source);
     this.#tables = new DeclaredTables(name);
     this.#default = this.#createHandle(name);
@@ -132,7 +134,7 @@ export abstract class BaseQuoin implements Store {
   }
 
   async createBucket(policy: BucketOptions, options?: CallOptions): Promise<Bucket> {
-    const { name } = await this.withStore((store) => createBucketTogether(store, policy, options), options);
+    const { name } = await this.withStore((store) => store.createBucket(policy, options), options);
     return this.bucket(name);
   }
 
@@ -163,9 +165,10 @@ export abstract class BaseQuoin implements Store {
   protected async withStore<Result>(
     call: (store: Store) => Promise<Result>,
     options: CallOptions | undefined,
+    opening?: Pick<LazyCallOptions, 'mustExist'>,
   ): Promise<Result> {
     CALL_OPTIONS.check(options);
-    return await this.#lazy.run(call, { signal: options?.signal });
+    return await this.#lazy.run(call, { ...opening, signal: options?.signal });
   }
 
   #createHandle(name: string): LazyBucket {
@@ -193,11 +196,12 @@ export abstract class BaseQuoin implements Store {
     // A transaction that has not made its first call yet is bound to the own location.
     void this.#lazy.close('a test store has taken the place of the store');
     this.#lazy = new LazyStore(source);
+    const forget = this.#location === undefined ? undefined : noteSubstituted(this.#location);
     const isCurrent = (): boolean => this.#lazy.source === source && !this.#lazy.closing.aborted;
     const { name } = this.#default;
     const isListed = name === 'default' || this.#buckets.some((policy) => policy.name === name);
     return {
-      buckets: (isListed ? this.#buckets : [...this.#buckets, { name }]).map(withKeysTogether),
+      buckets: isListed ? this.#buckets : [...this.#buckets, { name }],
       use: (store) => {
         starting = store;
         return this.ready();
@@ -209,6 +213,7 @@ export abstract class BaseQuoin implements Store {
       },
       clearNearCaches: () => this.#nearCaches.clear(),
       stop: () => {
+        forget?.();
         if (isCurrent()) void this.#lazy.close('the test store was stopped');
       },
     };

@@ -4,28 +4,26 @@
  * Invariants:
  * - calls reach the store in the order in which they were made;
  * - a failed opening rejects the calls that have waited for it, and the next call opens again;
- * - at most one store is open, opening or closing at a time.
+ * - at most one store is open or opening;
+ * - a location is not opened if a test store stands in for it, or did so when this object was made.
  */
-import { asError, invariant, QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { BucketHandle } from '../bucket/bucket-handle.js';
 import type { BucketTransport } from '../bucket/bucket-transport.js';
 import { Computations } from '../bucket/computations.js';
-import { warn } from '../known-options.js';
 import { linkSignals, unlessAborted } from '../signals.js';
 import type { Store } from '../store.js';
-
-/** A directory needs this. A client keeps its process alive by itself, and has nothing to close at the end. */
-export interface ProcessLifecycle {
-  /** Keeps the process alive until `work` has settled, and returns it. */
-  hold<Result>(work: Promise<Result>): Promise<Result>;
-  /** Calls `close` when the process has nothing left to do. Returns a function that cancels this. */
-  beforeExit(close: () => void): () => void;
-}
+import { isSubstituted } from './substitution.js';
 
 export interface StoreSource {
   open(): Promise<Store>;
-  readonly lifecycle?: ProcessLifecycle | undefined;
+  /** The URL or the absolute path. A test store has none. */
+  readonly location?: string;
+  /** Keeps the process alive until `work` has settled, and returns it. A client does that by itself. */
+  hold?<Result>(work: Promise<Result>): Promise<Result>;
+  /** Throws if `open` would create the store. */
+  checkExists?(): void;
   /** A test store belongs to its test, which resets and closes it. */
   readonly isTestStore?: boolean;
 }
@@ -36,6 +34,8 @@ export interface LazyCallOptions {
   readonly sizeBytes?: number;
   /** Such a call keeps no process alive. */
   readonly isBackground?: boolean;
+  /** Such a call creates no store. */
+  readonly mustExist?: boolean;
 }
 
 export function getTransport(store: Store, bucketName?: string): BucketTransport {
@@ -49,17 +49,18 @@ export class LazyStore {
   readonly closing: AbortSignal = this.#closing.signal;
   #store: Store | undefined;
   #opening: Promise<Store> | undefined;
-  /** Resolves once the store that was idle has closed. */
-  #idleClose: Promise<void> | undefined;
   #closed: Promise<void> | undefined;
   #stopListening: (() => void) | undefined;
   #waitingCalls = 0;
   #waitingBytes = 0;
   #hasBegun = false;
+  /** The workers of a module that a test has run again may outlast the test store. */
+  readonly #wasMadeInTest: boolean;
 
   constructor(source: StoreSource, opened?: Store) {
     this.source = source;
     this.#store = opened;
+    this.#wasMadeInTest = isSubstituted(source.location);
   }
 
   /** The store, once it has opened. It stays after `close`. */
@@ -84,7 +85,7 @@ export class LazyStore {
   }
 
   hold<Result>(work: Promise<Result>): Promise<Result> {
-    return this.source.lifecycle?.hold(work) ?? work;
+    return this.source.hold?.(work) ?? work;
   }
 
   /** Calls that still wait for the opening reject with CLOSED, and have had no effect. */
@@ -95,14 +96,14 @@ export class LazyStore {
   }
 
   async #closeStore(): Promise<void> {
-    if (this.#store === undefined) await Promise.allSettled([this.#idleClose, this.#opening]);
+    if (this.#store === undefined) await Promise.allSettled([this.#opening]);
     this.#stopListening?.();
     if (this.source.isTestStore !== true) await this.#store?.close();
   }
 
   async #enqueue<Result>(
     call: (store: Store) => Promise<Result>,
-    { signal, sizeBytes = 0 }: LazyCallOptions,
+    { signal, sizeBytes = 0, mustExist = false }: LazyCallOptions,
   ): Promise<Result> {
     signal?.throwIfAborted();
     if (
@@ -110,6 +111,7 @@ export class LazyStore {
       this.#waitingBytes + sizeBytes > LIMITS.maxClientBytes
     )
       throw new QuoinError('OVERLOADED', 'too many calls wait for the store to open');
+    if (this.#opening === undefined) this.#checkMayOpen(mustExist);
     this.#opening ??= this.hold(this.#open());
     // Each call takes the same steps from here on, with or without a signal, so that they stay in order.
     const ending = new AbortController();
@@ -128,35 +130,32 @@ export class LazyStore {
     return await call(store);
   }
 
+  /** A rejection here does not count as a beginning, so a test store can still take over. */
+  #checkMayOpen(mustExist: boolean): void {
+    if (this.#wasMadeInTest || isSubstituted(this.source.location))
+      throw new QuoinError(
+        'WRONG_ARGUMENTS',
+        'a test store stands in for the location of this Quoin, but serves another instance',
+        {
+          remedy:
+            'A module that runs again, as after resetModules(), makes a new Quoin. Call createTestStore({ for: db }) for that one too.',
+        },
+      );
+    if (mustExist) this.source.checkExists?.();
+  }
+
   async #open(): Promise<Store> {
-    invariant(this.#store === undefined, 'a store opens only after the previous one has closed');
+    invariant(this.#store === undefined, 'a store opens once');
     this.#hasBegun = true;
     try {
-      await this.#idleClose;
-      this.closing.throwIfAborted();
       const store = await this.source.open();
       // A failed directory ends its work when the process opens it again.
-      const unlink = linkSignals(this.#closing, [getTransport(store).closing]);
-      const cancel = this.source.lifecycle?.beforeExit(() => this.#closeIdle(store));
-      this.#stopListening = () => {
-        unlink();
-        cancel?.();
-      };
+      this.#stopListening = linkSignals(this.#closing, [getTransport(store).closing]);
       this.#store = store;
       return store;
     } catch (error) {
       this.#opening = undefined;
       throw error;
     }
-  }
-
-  /** The application's own listener of `beforeExit` may still make calls, which then open the store again. */
-  #closeIdle(store: Store): void {
-    this.#stopListening?.();
-    this.#store = undefined;
-    this.#opening = undefined;
-    this.#idleClose = this.hold(Promise.resolve(store.close())).catch((error: unknown) =>
-      warn(`the store was not closed cleanly: ${asError(error).message}`),
-    );
   }
 }

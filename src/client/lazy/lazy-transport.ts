@@ -102,7 +102,7 @@ export class LazyTransport implements BucketTransport {
 
   changedKeys(after: string | undefined, waitMs: number): Promise<InvalidationBatch> {
     const lazy = this.#current();
-    // The polling of a near cache must not repeat a failed opening, or reopen a store at the end of the process.
+    // The polling of a near cache must not repeat a failed opening.
     if (lazy.hasBegun && lazy.opened === undefined)
       return Promise.reject(new QuoinError('CLOSED', 'the store is not open'));
     return this.#run((transport) => transport.changedKeys(after, waitMs), { isBackground: true });

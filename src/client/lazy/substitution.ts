@@ -8,6 +8,26 @@ import type { Store } from '../store.js';
 /** The key of the method that returns a `Substitution`. From that call on, the `Quoin` never opens its own location. */
 export const SUBSTITUTE = Symbol.for('quoin.substitute');
 
+const LOCATIONS = Symbol.for('quoin.substituted-locations');
+
+/** The table is kept on `globalThis`, because a test runner may load the package again. It has one entry for each test store. */
+function getLocationTable(): Map<object, string> {
+  const holder: object & { [LOCATIONS]?: Map<object, string> } = globalThis;
+  holder[LOCATIONS] ??= new Map();
+  return holder[LOCATIONS];
+}
+
+/** Notes that a test store stands in for a location, and returns the function that ends this. */
+export function noteSubstituted(location: string): () => void {
+  const entry = {};
+  getLocationTable().set(entry, location);
+  return () => void getLocationTable().delete(entry);
+}
+
+export function isSubstituted(location: string | undefined): boolean {
+  return [...getLocationTable().values()].some((substituted) => substituted === location);
+}
+
 export interface Substitution {
   /** The buckets that the `Quoin` expects. */
   readonly buckets: readonly BucketOptions[];

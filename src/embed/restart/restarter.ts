@@ -101,7 +101,8 @@ export class Restarter implements StoreBackend, OpenHandle {
   retireIfFailed(): void {
     if (this.attached !== undefined || (this.node.running && !this.ownStore.hasLostLock)) return;
     this.#ending.abort();
-    this.#retiring.abort(new QuoinError('CLOSED', 'the store has failed, and was opened again'));
+    const code = this.node.loss !== undefined || this.ownStore.hasLostLock ? 'DIRECTORY_LOST' : 'CLOSED';
+    this.#retiring.abort(new QuoinError(code, 'the store has failed, and was opened again'));
   }
 
   async release(): Promise<void> {

@@ -42,7 +42,7 @@ const TAKEOVER_RETRY_MS = 5000;
 export interface AttachmentOptions {
   /** The real path of the directory. */
   readonly directory: string;
-  /** The options of the node, as text. */
+  /** The options of the node, as a JSON object. */
   readonly settings: string;
   /** How long one owner may hold the lock without serving. */
   readonly timeoutMs: number;

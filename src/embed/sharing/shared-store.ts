@@ -1,5 +1,5 @@
 /**
- * The store of `open(directory, { shared: true })`. A process that finds the directory idle calls its node directly, until that
+ * The store of a directory that is shared. A process that finds the directory idle calls its node directly, until that
  * fails and another process takes over. Any other is a client of the socket, and stays one when it takes over: its
  * sessions are in the log, so its open writes apply once.
  */
@@ -7,7 +7,6 @@ import { QuoinError } from '../../base/errors.js';
 import { SOCKET_ADDRESS } from '../../base/network/socket-address.js';
 import { connectThroughSocket, resolveTimeout } from '../../client/client.js';
 import { warn } from '../../client/known-options.js';
-import { toStore } from '../../client/open-url.js';
 import { ANONYMOUS_LOGIN } from '../../client/transport/login.js';
 import type { NodeConfiguration } from '../../config/types.js';
 import { openLocalEndpoint } from '../../env/real/platform/local-endpoint.js';
@@ -20,7 +19,7 @@ import { requestBackup } from './backup-request.js';
 
 function createAttachedStore(attachment: Attachment, timeoutMs: number): OpenedStore {
   const { locateSocket } = attachment;
-  const store = toStore(connectThroughSocket(locateSocket, timeoutMs));
+  const store = connectThroughSocket(locateSocket, timeoutMs);
   const closing = new AbortController();
   const backups = new RunningBackups(closing.signal, async (path, signal) => {
     signal.throwIfAborted();
@@ -35,7 +34,7 @@ function createAttachedStore(attachment: Attachment, timeoutMs: number): OpenedS
   });
   const close = async (): Promise<void> => {
     closing.abort(new QuoinError('CLOSED', 'the store was closed'));
-    await store.close();
+    store.close();
     await backups.whenSettled(() => attachment.close());
   };
   return { ...store, url: undefined, backup: backups.start, close, [Symbol.asyncDispose]: close };

@@ -308,7 +308,7 @@ function createInUseError(directory: string, holder: number | undefined): QuoinE
   if (holder === process.pid)
     return new QuoinError('DIRECTORY_IN_USE', `${directory} is already open in this process (id ${holder})`, {
       remedy:
-        'Use the node or cluster that is running there, stop it first, or choose another directory. Threads can share a store if each calls open(directory, { shared: true }).',
+        'Use the node or cluster that is running there, stop it first, or choose another directory. Threads share a store if each uses a Quoin without ports and without { shared: false }.',
     });
   const name =
     holder === undefined

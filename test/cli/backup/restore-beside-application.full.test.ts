@@ -29,7 +29,9 @@ const interrupt = () => run(['restore', '-', '--replace'], readFileSync(file).su
 const abandon = (...words: string[]) => run(['restore', '--abandon', '--bucket', 'default', ...words]);
 
 beforeAll(async () => {
-  cluster = await createTestCluster({ buckets: [{ name: 'later' }, { name: 'streams' }] });
+  cluster = await createTestCluster({
+    buckets: ['later', 'streams'].map((name) => ({ name, keys: 'spread' })),
+  });
 });
 afterAll(() => cluster.stop());
 

@@ -99,19 +99,21 @@ describe('the opening', () => {
 });
 
 describe('the defaults', () => {
-  test('give a new table version 1 without prepare, except through bucket()', async () => {
+  test('give a new table version 1 without prepare, also through bucket()', async () => {
     const users = db.table('users', User, { ...KEY, unique: { byName: ['name'] } });
     await db.transaction((tx) => tx.table(users).insert({ id: 1, name: 'ada' }));
     expect([await readVersion(), (await users.index('byName').get('ada'))?.id]).toEqual([1, 1]);
     await users.drop();
     await db.bucket().table('users', User, KEY).insert({ id: 1 });
-    expect(await readVersion()).toBeUndefined();
+    expect(await readVersion()).toBe(1);
   });
 
   test.each([undefined, 0, 1, 2])(
     'keep the stored version %s, and mark rows only for newer code',
     async (version) => {
-      await plain.table('users', User, { ...KEY, version }).insert({ id: 1 });
+      await plain
+        .json()
+        .set('table:users:catalog', { ...KEY, indexes: [], ...(version !== undefined && { version }) });
       const users = db.table('users', User, KEY);
       await users.insert({ id: 2 });
       await db.prepare();

@@ -5,7 +5,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { cleanUp, end, newDirectory, quoin, run, TIMEOUT_MS } from '../../support/processes/applications.js';
+import {
+  cleanUp,
+  end,
+  newDirectory,
+  quoin,
+  run,
+  STAY_UNTIL_CLOSED,
+  TIMEOUT_MS,
+} from '../../support/processes/applications.js';
 
 afterEach(cleanUp);
 
@@ -13,6 +21,7 @@ afterEach(cleanUp);
 async function startProgram(directory: string, body = '', timeoutMs = TIMEOUT_MS) {
   const program = await run(`import { open } from 'quoin';
     const store = await open(${JSON.stringify(directory)}, { shared: true, timeoutMs: ${timeoutMs} });
+    ${STAY_UNTIL_CLOSED}
     const bucket = store.bucket();
     console.log('open');
     ${body}`);
@@ -114,7 +123,7 @@ test('after a failed takeover, an idle process retries and restores the socket f
   attached.kill('SIGSTOP');
   await owner.stop('SIGKILL');
   {
-    await using _unshared = await quoin.open(directory);
+    await using _unshared = await quoin.open(directory, { shared: false });
     attached.kill('SIGCONT');
     await waitFor('the warning', TIMEOUT_MS, () => attached.output().includes('cannot take') || undefined);
   }

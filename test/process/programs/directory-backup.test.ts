@@ -15,7 +15,11 @@ function declare(store: Store) {
   const bucket = store.bucket();
   const User = z.object({ id: z.string(), email: z.string() });
   const users = bucket.table('users', User, { key: ['id'], unique: { byEmail: ['email'] } });
-  return { bucket, users, jobs: bucket.queue('jobs', z.string(), { leaseMs: 1000, attempts: 100 }) };
+  return {
+    bucket,
+    users,
+    jobs: bucket.queue('jobs', z.string(), { leaseMs: 1000, attempts: 100, whenInvalid: 'dead' }),
+  };
 }
 
 test('a table and jobs in every state move from a directory to another node', async () => {

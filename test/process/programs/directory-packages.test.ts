@@ -53,11 +53,11 @@ const USE = `app.get('/', (request, response) => response.json((request.session.
   assert.equal(await (await visit(visitor)).json(), 2);
   await mail('bob');
   assert.equal((await auth.api.getSession({ headers: login })).user.name, 'Ada');
-  assert.match(await store.bucket().getText('better-auth:' + token), /ada@example.com/);
+  assert.match(await db.bucket().getText('better-auth:' + token), /ada@example.com/);
 
   server.close();
   await Promise.all([client.close(), cache.disconnect(), mails.close(), worker.close(), redis.quit()]);
-  await store.close();
+  await db.close();
   console.log('done');`;
 
 test('sessions, Keyv, BullMQ and Better Auth go on after the owner is killed', async () => {
@@ -69,7 +69,10 @@ test('sessions, Keyv, BullMQ and Better Auth go on after the owner is killed', a
   const page = readFileSync(join(ROOT, 'docs/start/redis-libraries.md'), 'utf8');
   const [, section = ''] = /^## On a directory$(.*?)^## /ms.exec(page) ?? [];
   const [opening, ...setups] = [...section.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code);
-  writeFileSync(join(directory, 'owner.mjs'), `${opening}console.log('open');`);
+  writeFileSync(
+    join(directory, 'owner.mjs'),
+    `${opening}console.log('open'); setInterval(() => {}, 60_000);`,
+  );
   // Without a path the clients would dial the default port of Redis.
   writeFileSync(
     join(directory, 'app.mjs'),
@@ -85,7 +88,7 @@ test('sessions, Keyv, BullMQ and Better Auth go on after the owner is killed', a
 });
 
 test('only a shared store has a socketPath, which exists until that store is closed', async () => {
-  await using unshared = await quoin.open(newDirectory());
+  await using unshared = await quoin.open(newDirectory(), { shared: false });
   expect(unshared.socketPath).toBeUndefined();
   const directory = join(newDirectory(), LONG_NAME);
   await using first = await quoin.open(directory, { shared: true });

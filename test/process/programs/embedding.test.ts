@@ -44,7 +44,7 @@ function programsIn(page: string, name: string): string[] {
 
 const compile = (code: string): string => transformSync(code, { loader: 'ts', target: 'node26' }).code;
 
-const PLAIN_OPEN = "open('./.data/quoin')";
+const PLAIN_OPEN = "new Quoin('./.data/quoin')";
 const SEPARATOR = '--- end of a program ---\n';
 
 /**

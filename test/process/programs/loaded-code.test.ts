@@ -37,7 +37,7 @@ test('a first open with invalid options ends the thread that it has prestarted',
   const program = await run(`import { open } from 'quoin';
     const events = [];
     process.on('worker', (worker) => worker.on('exit', (code) => events.push(code)));
-    await open(${JSON.stringify(newDirectory())}, { node: { id: '' } }).catch(({ code }) => events.push(code));
+    await open(${JSON.stringify(newDirectory())}, { shared: false, node: { id: '' } }).catch(({ code }) => events.push(code));
     console.log(events.join());`);
   expect([await end(program), program.output()]).toEqual([0, '0,CONFIG_INVALID\n']);
 });
@@ -79,7 +79,7 @@ test('a store keeps serving keys after an update has removed the code that pub/s
     import { open } from ${JSON.stringify(join(installed, 'dist/src/index.js'))};
     const store = await open(${JSON.stringify(newDirectory())});
     rmSync(${JSON.stringify(join(installed, 'dist'))}, { recursive: true });
-    await store.publish('news', 'hello', { timeoutMs: 500 }).catch(() => console.log('failed'));
+    await store.publish('news', 'hello').catch(() => console.log('failed'));
     await store.bucket().set('key', 'served');
     console.log(await store.bucket().getText('key'));
     await store.close();`);

@@ -22,9 +22,9 @@ test('a directory opens no port, even for pub/sub, and lets its program exit', a
     await Promise.all([1, 2].map(() => store.publish('news', Buffer.alloc(1e6))));
     const report = process.report.getReport();
     const sockets = [report, ...report.workers].map(({ libuv }) => libuv.filter(({ type }) => type === 'tcp').length);
-    console.log(JSON.stringify([store.url, sockets, (await messages.next()).value.message.length]));
+    console.log(JSON.stringify([store.url, Math.max(...sockets), (await messages.next()).value.message.length]));
     await store.close();`);
-  expect([await end(program), program.output()]).toEqual([0, '[null,[0,0],1000000]\n']);
+  expect([await end(program), program.output()]).toEqual([0, '[null,0,1000000]\n']);
 });
 
 test('copies of the package share a directory until the last store closes, and it reopens with ports', async () => {

@@ -96,7 +96,8 @@ test('a copy of the traced files serves a shared directory and its dashboard', a
       join(directory, path.startsWith('node_modules/') ? '' : 'node_modules/quoin', path),
     );
   const code = `import { open } from 'quoin';
-    const store = await open('./.data', { shared: true });
+    const store = await open('./.data');
+    setInterval(() => {}, 60_000);
     console.log('visits:', await store.bucket().increment('visits'));`;
   writeFileSync(join(directory, 'server.mjs'), code);
   const server = await runNode(['server.mjs'], { directory, environment: { NODE_PATH: '' } });

@@ -23,6 +23,7 @@ import {
   ROOT,
   run,
   runNode,
+  STAY_UNTIL_CLOSED,
   TIMEOUT_MS,
 } from '../../support/processes/applications.js';
 import { preloadIntoNodeThread } from '../../support/processes/thread-preload.js';
@@ -41,6 +42,7 @@ async function startProgram(
   const program = await run(
     `import { open } from 'quoin';
     const store = await open(${JSON.stringify(directory)}, ${JSON.stringify(options)});
+    ${STAY_UNTIL_CLOSED}
     process.once('SIGTERM', () => store.close());
     ${body}`,
     environment,
@@ -149,18 +151,18 @@ test('an owner that exits while it parses HTTP requests does not abort', async (
   expect([await end(owner), owner.output()]).toEqual([0, 'ready\n']);
 });
 
-test('both processes must set shared, and the error names the option', async () => {
+test('a process with shared: false is alone in its directory, and the error names the option', async () => {
   const directory = newDirectory();
-  const inUse = { code: 'DIRECTORY_IN_USE', remedy: expect.stringContaining('{ shared: true }') };
+  const inUse = { code: 'DIRECTORY_IN_USE', remedy: expect.stringContaining('{ shared: false }') };
   const sharing = await startProgram(directory, SHARED);
-  await expect(quoin.open(directory)).rejects.toMatchObject(inUse);
+  await expect(quoin.open(directory, { shared: false })).rejects.toMatchObject(inUse);
   process.kill(sharing.pid, 'SIGSTOP');
   // On Linux the node's thread keeps responding until the main thread has been scheduled to take the signal.
   if (process.platform === 'linux')
     await expect.poll(() => readFileSync(`/proc/${sharing.pid}/stat`, 'utf8')).toContain(') T ');
   await expect(quoin.open(directory, { shared: true, timeoutMs: 100 })).rejects.toThrow('does not respond');
   await sharing.stop('SIGKILL');
-  await startProgram(directory, {});
+  await startProgram(directory, { shared: false });
   expect(existsSync(join(directory, 'local'))).toBe(false);
   await expect(quoin.open(directory, { shared: true, timeoutMs: 100 })).rejects.toMatchObject(inUse);
 });

@@ -31,12 +31,12 @@ const KINDS_OF_WORK = `
   await db.bucket('default', { nearCache: {} }).get('key');
 `;
 
-test('a script lives while it has work, reopens for a call at beforeExit, and closes its directory', async () => {
+test('a script lives while it has work, serves a call at beforeExit, and closes its directory', async () => {
   const directory = newDirectory();
   const program = await run(
     `${DECLARATIONS}${KINDS_OF_WORK}
-    const opened = await open(process.env.QUOIN_URL, { shared: true });
-    await outlast(); await opened.close();
+    const opened = await open(process.env.QUOIN_URL);
+    if (!(opened instanceof Quoin) || opened.socketPath === undefined) console.log('open has other defaults');
     await db.backup(${JSON.stringify(join(newDirectory(), 'backup'))});
     // Each hot reload makes another instance.
     for (let reload = 0; reload < 12; reload++) await new Quoin(process.env.QUOIN_URL).bucket().increment('count');
@@ -45,6 +45,64 @@ test('a script lives while it has work, reopens for a call at beforeExit, and cl
   );
   expect([await end(program), program.output()]).toEqual([0, 'hello\n13\n']);
   expect(readdirSync(directory)).not.toContain('LOCK');
+});
+
+test.each([true, false])(
+  'with shared: %s a timer with unref keeps no script alive, and late work at beforeExit is stored',
+  async (shared) => {
+    const directory = newDirectory();
+    const program = await run(
+      `import { setTimeout as delay } from 'node:timers/promises';
+      import { open } from 'quoin';
+      const bucket = (await open(process.env.QUOIN_URL, { shared: ${shared} })).bucket();
+      setInterval(() => bucket.get('flag'), 20).unref();
+      let rounds = 0;
+      process.on('beforeExit', async () => {
+        if (++rounds > 2) return;
+        await delay(5);
+        console.log(await bucket.increment('count'));
+      });`,
+      { QUOIN_URL: directory },
+    );
+    expect([await end(program), program.output()]).toEqual([0, '1\n2\n']);
+    expect(readdirSync(directory)).not.toContain('LOCK');
+  },
+);
+
+test('a second store with other options rejects before it creates a bucket, and the first one goes on', async () => {
+  const directory = newDirectory();
+  await using first = await quoin.open(directory, { storage: { sync: 'never', scrubInterval: 'never' } });
+  await expect(quoin.open(directory, { buckets: [{ name: 'shop' }] })).rejects.toMatchObject({
+    code: 'CONFIG_INVALID',
+    message: expect.stringContaining('other options: storage'),
+  });
+  await using _same = await quoin.open(directory, { storage: { scrubInterval: 'never', sync: 'never' } });
+  await expect(first.bucket('shop').get('key')).rejects.toThrow('shop');
+});
+
+test('every entry point keeps the keys of a new bucket together, and accepts an existing one with spread keys', async () => {
+  const program = await run(
+    `import { startCluster, startNode } from 'quoin';
+    import { connect } from 'quoin/client';
+    import { createTestStore } from 'quoin/testing';
+    const listen = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
+    const options = { node: { dataDir: process.env.QUOIN_URL }, listen };
+    const earlier = await startNode({ ...options, buckets: [{ name: 'old', keys: 'spread' }] });
+    await earlier.ready(); await earlier.close();
+    const buckets = [{ name: 'listed' }];
+    const node = await startNode({ ...options, buckets: [{ name: 'old' }, ...buckets] });
+    await node.ready();
+    const stores = [connect({ nodes: [node.url] }), node, await startCluster({ nodes: 1, buckets }), await createTestStore({ buckets })];
+    for (const store of stores.slice(0, 2)) await store.createBucket({ name: 'old' });
+    await node.createBucket({ name: 'old', keys: 'spread' });
+    for (const [index, store] of stores.entries()) {
+      for (const bucket of [store.bucket('listed'), await store.createBucket({ name: 'new' + index })])
+        await bucket.transaction((tx) => [tx.set('a', '1'), tx.set('b', '2')]);
+      await store.close();
+    }`,
+    { QUOIN_URL: newDirectory() },
+  );
+  expect([await end(program), program.output()]).toEqual([0, '']);
 });
 
 test('an attached script ends by itself, and an idle owner hands over to a process that has work', async () => {

@@ -58,6 +58,25 @@ test('handles that were declared earlier follow the clock and the resets, and ne
   expect(readdirSync(directory)).toEqual([]);
 });
 
+test('a module that runs again reaches no real data, and its Quoin can get a test store of its own', async () => {
+  const directory = newDirectory();
+  const refusal = { code: 'WRONG_ARGUMENTS', message: expect.stringContaining('a test store stands in') };
+  const unused = new quoin.Quoin(directory);
+  await using store = await createTestStore({ for: new quoin.Quoin(directory) });
+  const [reloaded, forgotten] = [new quoin.Quoin(directory), new quoin.Quoin(`${directory}/.`)];
+  for (const db of [unused, reloaded])
+    await expect(db.bucket().set('key', 'a')).rejects.toMatchObject(refusal);
+  await using own = await createTestStore({ for: reloaded });
+  await reloaded.bucket().set('key', 'b');
+  expect(await own.bucket().getText('key')).toBe('b');
+
+  await Promise.all([store.close(), own.close()]);
+  await expect(forgotten.ready()).rejects.toMatchObject(refusal);
+  expect(readdirSync(directory)).toEqual([]);
+  await using later = await quoin.open(directory);
+  expect(await later.bucket().has('key')).toBe(false);
+});
+
 test('a Quoin that has begun to open is rejected, and so is anything else', async () => {
   const db = new quoin.Quoin('');
   const opening = db.ready().catch(() => undefined);

@@ -62,3 +62,8 @@ export async function cleanUp(): Promise<void> {
   await Promise.all(programs.splice(0).map((program) => program.stop('SIGKILL')));
   for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });
 }
+
+/** An idle store keeps no process alive. These lines keep a program with a `store` running until it closes that. */
+export const STAY_UNTIL_CLOSED = `const staying = setInterval(() => {}, 60_000);
+  const closeStore = store.close.bind(store);
+  store.close = () => (clearInterval(staying), closeStore());`;

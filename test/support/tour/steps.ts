@@ -80,7 +80,9 @@ const ROLES = {
     await store.backup('backup.quoin');
   },
   async writingThread() {
-    await writeKeys(await openStore());
+    await writeKeys(await openStore('./data', { shared: false }));
+    // The thread must still be running when it is terminated.
+    parentPort?.ref();
     parentPort?.postMessage('written');
   },
 };
@@ -120,7 +122,7 @@ const STEPS = {
 
   async kill() {
     const writer = await startWriter('writer');
-    await assert.rejects(open('./data'), { code: 'DIRECTORY_IN_USE' });
+    await assert.rejects(open('./data', { shared: false }), { code: 'DIRECTORY_IN_USE' });
     await openAndCheck('./data', await killWriter(writer));
     // On Windows this fails if the closed store has left a file open.
     rmSync('data', { recursive: true });
