@@ -22,7 +22,7 @@ function stopListening(): void {
 }
 
 function reportStop(stopped: Int32Array): void {
-  // The exiting thread parks this one next, and would wait in vain for one that no longer listens.
+  // The exiting thread parks this one next, and would wait until its timeout for one that no longer listens.
   port.on('message', receive);
   Atomics.store(stopped, 0, 1);
   Atomics.notify(stopped, 0);
