@@ -61,7 +61,7 @@ export { PermanentJobError } from './client/queues/permanent-job-error.js';
 export type * from './client/queues/producer.js';
 export type * from './client/queues/types.js';
 export type { Store } from './client/store.js';
-export { range } from './client/tables/lookups/conditions.js';
+export { isNull, range } from './client/tables/lookups/conditions.js';
 export type * from './client/tables/types.js';
 export type * from './client/transactions/types.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';

@@ -317,17 +317,18 @@ export class TableApplication implements Application {
     check(rows);
     for (const [at, name] of names.entries()) {
       const field = INDEXED_FIELDS[name];
-      const listed = indexes[at]!.map(({ id }) => id);
-      // Old code may have written a stale row since the migration began.
+      // Old code may have written a row without a city since the migration began, and such a row sorts first until its repair.
+      const hasOrder = ({ id }: UserRow): boolean => name !== 'byCity' || migrated.has(id);
+      const listed = indexes[at]!.filter(hasOrder).map(({ id }) => id);
       const expected = rows
-        .filter(({ id }) => name !== 'byCity' || migrated.has(id) || listed.includes(id))
+        .filter(hasOrder)
         .sort((one, other) =>
           one[field] === other[field] ? one.id - other.id : one[field]! < other[field]! ? -1 : 1,
         )
         .map(({ id }) => id);
       const checker = name === 'byCity' ? 'migrations' : 'indexes';
       instance.require(
-        listed.join() === expected.join(),
+        listed.join() === expected.join() && indexes[at]!.length === rows.length,
         checker,
         `${name} has the rows ${listed.join()}, not ${expected.join()}`,
       );

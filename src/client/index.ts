@@ -52,7 +52,7 @@ export { PermanentJobError } from './queues/permanent-job-error.js';
 export type * from './queues/producer.js';
 export type * from './queues/types.js';
 export type { Store } from './store.js';
-export { range } from './tables/lookups/conditions.js';
+export { isNull, range } from './tables/lookups/conditions.js';
 export type * from './tables/types.js';
 export type * from './transactions/types.js';
 export type { TlsOptions } from './transport/tls.js';

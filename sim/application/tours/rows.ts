@@ -64,7 +64,7 @@ async function storeRows(tour: Tour): Promise<void> {
   tour.expect('an inserted row', await products.insert({ id: 1 }), { id: 1, code: 'none' });
   await products.set({ id: 1, code: 'Ab', price: 3 });
   const count = (code: string) => products.index('byCode').count({ prefix: [code] });
-  tour.expect('the lookups', await Promise.all(['Ab', 'ab', 'none'].map(count)), [0, 1, 0]);
+  tour.expect('the lookups', await Promise.all(['Ab', 'ab', 'none'].map(count)), [1, 1, 0]);
   await products.update(1, ({ price, ...row }) => ({ ...row, extra: price }));
   tour.expect('a removed field', await products.get(1), { id: 1, code: 'ab', extra: 3 });
   for (const extra of [1n, new Date(0)])

@@ -1,4 +1,5 @@
 /** The tours of `docs/develop/tables.md`. */
+import { isNull, range } from '../../../src/client/tables/lookups/conditions.js';
 import { isWrite } from '../../../src/embed/packet.js';
 import { collectValues, createSchema } from '../application.js';
 import { expectOwnKeys, expectUnsupported } from './structures.js';
@@ -43,10 +44,24 @@ async function readRanges(tour: Tour, items: Items): Promise<void> {
     [10, 2, -1],
   );
   tour.expect('a range of an index', toIds((await byCode.page({ from: ['x'], to: ['z'] })).rows), [10, 2]);
-  tour.expect('the counts', [await items.count({ prefix: ['a'] }), await byCode.count()], [3, 3]);
-  const first = await byCode.page({ limit: 2, after: null });
+  tour.expect('the counts', [await items.count({ prefix: ['a'] }), await byCode.count()], [3, 5]);
+  tour.expect(
+    'the rows without a code',
+    toIds((await byCode.page({ where: { code: isNull() } })).rows),
+    [3, 4],
+  );
+  tour.expect(
+    'the rows below a code',
+    toIds((await byCode.page({ where: { code: range({ lt: 'y' }) } })).rows),
+    [10],
+  );
+  const first = await byCode.page({ limit: 4, after: null });
   const last = await byCode.page({ limit: 1, after: first.next });
-  tour.expect('the pages', [toIds(first.rows), toIds(last.rows), last.next], [[10, 2], [-1], undefined]);
+  tour.expect(
+    'the pages',
+    [toIds(first.rows), toIds(last.rows), last.next],
+    [[3, 4, 10, 2], [-1], undefined],
+  );
   const keys = [4, 5].map((id) => ['b', id] as const);
   tour.expect('getMany', toIds(await items.getMany([...keys, ['a', 2]])), [4, undefined, 2]);
   const strict = tour.bucket.table(
@@ -191,7 +206,7 @@ async function prepareIndex(tour: Tour): Promise<void> {
 }
 
 async function joinTransaction(tour: Tour, items: Items): Promise<void> {
-  const expected = [[undefined, 2, 5], [2, 5, -1], 'w', 4];
+  const expected = [[undefined, 2, 5], [3, 2, 5, -1], 'w', 4];
   const read = async (table: Pick<Items, 'getMany' | 'index' | 'count'>) => [
     toIds(
       await table.getMany([
@@ -234,11 +249,11 @@ async function keepToLimits(tour: Tour): Promise<void> {
 
 async function removeAll(tour: Tour, items: Items): Promise<void> {
   const prefix = `table:${tour.name}:`;
-  for (const range of [{ prefix: undefined }, { shelf: 'a' }] as object[])
-    tour.expect('clear with a wrong option', await catchCode(items.clear(range)), 'WRONG_ARGUMENTS');
+  for (const options of [{ prefix: undefined }, { shelf: 'a' }] as object[])
+    tour.expect('clear with a wrong option', await catchCode(items.clear(options)), 'WRONG_ARGUMENTS');
   tour.expect('the cleared rows', await items.clear({ prefix: ['a'], from: [2], to: [10] }), 1);
   tour.expect('the rows after clear', toIds((await items.page()).rows), [-1, 10, 3, 4]);
-  tour.expect('the entries after clear', (await tour.listVersions(`${prefix}index:`)).length, 2);
+  tour.expect('the entries after clear', (await tour.listVersions(`${prefix}index:`)).length, 4);
   const plain = tour.bucket.table(tour.name, ITEM, { key: KEY, version: 1 });
   tour.expect('dropIndex', await plain.dropIndex('byCode'), true);
   await plain.set({ shelf: 'c', id: 5, code: 'v' });

@@ -1,15 +1,17 @@
 /**
  * Turns the bounds that a user has typed into ranges of a table. `4711` may mean a number or text, so the stored keys decide: each
  * value in them begins with a letter for its type (`tables/tuples.ts`). A JSON list, and text in quotes, mean what they say.
+ * Null in the list of a prefix selects the rows without a value.
  *
  * Invariant: the ranges do not overlap, and come in the order of their keys.
  */
 import type { Bucket } from '../bucket/bucket.js';
-import { encodeLeadingTuple, encodeTuple } from '../tables/tuples.js';
+import { isNull } from '../tables/lookups/conditions.js';
+import { checkLeadingTuple, encodeIndexTuple, encodeTuple } from '../tables/tuples.js';
 import type { KeyPart } from '../tables/types.js';
 
 export type TypedBounds = Readonly<Partial<Record<'prefix' | 'from' | 'to', string | undefined>>>;
-export type RowBounds = Readonly<Record<keyof TypedBounds, readonly KeyPart[]>>;
+export type RowBounds = Readonly<Record<keyof TypedBounds, readonly unknown[]>>;
 
 /** `text` is set for a number or a boolean that may also mean text. */
 interface Bound {
@@ -74,9 +76,9 @@ export async function resolveBounds(
       : await findStoredTypes(bucket, base, start.values[0]!);
   const ranges: RowBounds[] = [];
   for (const prefix of [...(hasJson ? [start.values] : []), ...(hasText ? [asText(start)] : [])]) {
-    const keyPrefix = base + encodeLeadingTuple('prefix', fields, prefix);
+    const keyPrefix = base + encodeIndexTuple(checkLeadingTuple('prefix', fields, prefix));
     for (const interval of await resolveInterval(bucket, keyPrefix, from, to))
-      ranges.push({ prefix, ...interval });
+      ranges.push({ prefix: prefix.map((value: unknown) => value ?? isNull()), ...interval });
   }
   return ranges;
 }

@@ -8,7 +8,7 @@ import { hasErrorCode } from '../bucket/key-errors.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import { LIVE_JOB_STATES } from '../queues/options.js';
 import type { DeadJob, JobCounts, QueuedJob } from '../queues/types.js';
-import { groupIntoBatches } from '../tables/reader.js';
+import { groupIntoBatches } from '../tables/index-pages.js';
 import { type InspectedPage, listStructures, type StructurePage } from './names.js';
 
 const COLLECTIONS = ['dead', 'delayed', 'ready', 'wake'];

@@ -1,5 +1,5 @@
 /** Recognizes the keys of tables (`tables/layout.ts`) and queues (`queues/job-store.ts`), and makes them readable. */
-import { decodeTuple, encodeTuple } from '../tables/tuples.js';
+import { decodeTuple, encodeIndexTuple } from '../tables/tuples.js';
 
 export type StructureKind = 'table' | 'queue';
 
@@ -18,7 +18,7 @@ const QUEUE_KEY = /^queue:([\w.-]{1,64}):(dead|delayed|ready|wake|job:.+)$/s;
 function formatTuple(encoded: string): string | undefined {
   try {
     const values = decodeTuple(encoded);
-    return encodeTuple(values) === encoded ? JSON.stringify(values) : undefined;
+    return encodeIndexTuple(values) === encoded ? JSON.stringify(values) : undefined;
   } catch {
     return undefined;
   }

@@ -6,8 +6,8 @@
 import type { Bucket } from '../bucket/bucket.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { hasFields } from '../json/values.js';
+import { groupIntoBatches } from '../tables/index-pages.js';
 import { type StoredFields, tryParseFields } from '../tables/layout.js';
-import { groupIntoBatches } from '../tables/reader.js';
 import { inspectTable } from './tables.js';
 
 const CONCURRENT_READS = 64;

@@ -9,7 +9,7 @@
  * - a member proves nothing by itself, because `quoin.take-jobs` and clients before 0.10 end a job without removing it;
  * - a review makes a job ready early only if its record says that it is refused.
  */
-import { groupIntoBatches } from '../tables/reader.js';
+import { groupIntoBatches } from '../tables/index-pages.js';
 import type { JobAttempt, JobStore } from './job-store.js';
 
 const MIN_PAUSE_MS = 5000;

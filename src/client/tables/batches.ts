@@ -6,7 +6,7 @@ import { hasErrorCode } from '../bucket/key-errors.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
 import { transactOnBuffer } from '../transactions/structures.js';
 import type { TransactionEntry } from '../transactions/types.js';
-import { groupIntoBatches } from './reader.js';
+import { groupIntoBatches } from './index-pages.js';
 import type { EncodedRow } from './row-format.js';
 import { quoteTuple } from './tuples.js';
 import type { RowWriteOptions } from './types.js';

@@ -4,7 +4,7 @@
  * Invariant: a fault is counted only after a transaction has confirmed all the reads that show it.
  */
 import { walkRows } from './batches.js';
-import { type IndexDefinition, parseStoredFields, type StoredFields } from './layout.js';
+import { type IndexDefinition, mustBeUnique, parseStoredFields, type StoredFields } from './layout.js';
 import { decodeRowKey } from './tuples.js';
 import type { RowSample, TableCheck } from './types.js';
 import { ignoreUnindexable, readStoredCatalog, type TableParts, type TableWriter } from './writer.js';
@@ -25,11 +25,13 @@ export class RowTally {
 
 class RowChecker {
   readonly #table: TableParts;
+  readonly #indexes: readonly IndexDefinition[];
   /** The first row that is read with a unique value whose entry does not lead to it, by the key of that entry. */
   readonly #unindexed = new Map<string, string>();
 
-  constructor(table: TableParts) {
+  constructor(table: TableParts, indexes: readonly IndexDefinition[]) {
     this.#table = table;
+    this.#indexes = indexes;
   }
 
   async findFaults(writer: TableWriter, id: string, bytes: Buffer): Promise<Set<RowFault>> {
@@ -40,14 +42,15 @@ class RowChecker {
     const checkIndex = async (index: IndexDefinition): Promise<void> => {
       try {
         const key = layout.toEntryKey(index, id, stored);
-        if (index.isUnique && (await this.#isDuplicate(writer, index, id, value))) faults.add('duplicates');
+        if (mustBeUnique(index, value) && (await this.#isDuplicate(writer, index, id, value)))
+          faults.add('duplicates');
         else if (key !== undefined && (await writer.readOwner(key)) !== id) faults.add('missing');
       } catch (error) {
         ignoreUnindexable(error);
         faults.add('missing');
       }
     };
-    await Promise.all(layout.indexes.map(checkIndex));
+    await Promise.all(this.#indexes.map(checkIndex));
     return faults;
   }
 
@@ -88,8 +91,11 @@ export async function inspectRows<Finding>(
   const { layout } = table;
   // Entries mean nothing to a declaration that contradicts the catalog, so that rejects.
   const catalog = layout.parseCatalog(await readStoredCatalog(table, signal));
-  for (const index of layout.indexes) layout.findListed(catalog, index);
-  const checker = new RowChecker(table);
+  const indexes = layout.indexes.map((index) => {
+    const listed = layout.findListed(catalog, index);
+    return index.sparse === undefined ? (listed ?? index) : index;
+  });
+  const checker = new RowChecker(table, indexes);
   let count = 0;
   await walkRows(
     table,

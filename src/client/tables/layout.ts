@@ -4,15 +4,17 @@
  *   table:NAME:catalog                  the fields of the primary key, and of each index that writers maintain; the version
  *   table:NAME:row:ID                   a row
  *   table:NAME:index:INDEX:VALUES       an entry of a unique index, which holds the id of its row
- *   table:NAME:index:INDEX:VALUES ID    an entry of another index, without the space
+ *   table:NAME:index:INDEX:VALUES ID    an entry of another index, or one with null among its values; without the space
  *   table:NAME:old:ID                   a mark of rows that older code has written (`marks.ts`); for several, ID is random
  *
  * Clients of all releases share these keys, so they cannot change.
  */
 import { QuoinError } from '../../base/errors.js';
+import { quoteKeyText } from '../bucket/key-errors.js';
+import { getOwnField, hasFields } from '../json/values.js';
 import { KnownOptions } from '../known-options.js';
 import { checkStructureName } from '../transactions/structures.js';
-import { encodeTuple, toKeyScalar } from './tuples.js';
+import { encodeIndexTuple, encodeTuple, toKeyScalar } from './tuples.js';
 import type { TableOptions, TableShape } from './types.js';
 
 export type StoredFields = Readonly<Record<string, unknown>>;
@@ -22,6 +24,17 @@ export interface IndexDefinition {
   readonly name: string;
   readonly fields: readonly string[];
   readonly isUnique: boolean;
+  /**
+   * If this is set, writers give an entry to a row in which an indexed field is null or missing. With `adding`, older rows may still
+   * lack theirs. Clients of 0.9 keep it, but ignore it.
+   */
+  readonly nulls?: 'adding' | 'indexed' | undefined;
+}
+
+/** Its `nulls` is that of a new index. */
+export interface DeclaredIndex extends IndexDefinition {
+  /** Without it, an index stays as it is stored. */
+  readonly sparse: boolean | undefined;
 }
 
 export interface ListedIndex extends IndexDefinition {
@@ -32,6 +45,8 @@ export interface ListedIndex extends IndexDefinition {
 export interface TableCatalog {
   readonly key: readonly string[];
   readonly indexes: readonly ListedIndex[];
+  /** The features that a client must know to write the table. Clients of 0.9 keep this, but ignore it. */
+  readonly requires?: readonly string[] | undefined;
   /** The highest version for which the rows have been rewritten. Clients of 0.6 keep it, but ignore it. */
   readonly version?: number | undefined;
   /** The version for which the rows are being rewritten. Clients of 0.7 keep this and the next field, but ignore them. */
@@ -52,18 +67,56 @@ const OPTIONS = new KnownOptions<TableDeclaration>('table', {
   onInvalid: true,
 });
 
+/** What a catalog may list in `requires`. A feature that older clients would break gets its name here. */
+const KNOWN_FEATURES: ReadonlySet<unknown> = new Set();
+
+const INDEX_OPTIONS = new KnownOptions<{ fields: unknown; sparse: unknown }>('an index', {
+  fields: true,
+  sparse: true,
+});
+
 function checkFields(owner: string, fields: unknown): string[] {
   if (Array.isArray(fields) && fields.length > 0 && fields.every((field) => typeof field === 'string'))
     return [...fields];
   throw new QuoinError('WRONG_ARGUMENTS', `${owner} must be an array with names of fields, such as ['id']`);
 }
 
-function parseIndexes(declared: TableShape['indexes'] | undefined, isUnique: boolean): IndexDefinition[] {
-  return Object.entries(declared ?? {}).map(([name, fields]) => ({
-    name: checkStructureName('an index', name),
-    fields: checkFields(`index '${name}'`, fields),
-    isUnique,
-  }));
+function parseIndex(name: string, declared: unknown, isUnique: boolean): DeclaredIndex {
+  const owner = `index '${checkStructureName('an index', name)}'`;
+  const options = hasFields(declared) ? declared : { fields: declared };
+  INDEX_OPTIONS.check(options);
+  const [fields, { sparse }] = [checkFields(owner, options.fields), options];
+  if (sparse !== undefined && typeof sparse !== 'boolean')
+    throw new QuoinError('WRONG_ARGUMENTS', `sparse of ${owner} must be true or false`);
+  if (hasFields(declared) && fields.some((field) => field.includes('.') || field.includes('[]')))
+    throw new QuoinError('WRONG_ARGUMENTS', `${owner} takes top-level fields, and no paths or arrays`);
+  return { name, fields, isUnique, sparse, nulls: sparse === true ? undefined : 'indexed' };
+}
+
+function parseIndexes(declared: TableShape['indexes'] | undefined, isUnique: boolean): DeclaredIndex[] {
+  return Object.entries(declared ?? {}).map(([name, index]) => parseIndex(name, index, isUnique));
+}
+
+export function toListedIndex(
+  { name, fields, isUnique, nulls }: IndexDefinition,
+  isReady: boolean,
+): ListedIndex {
+  return { name, fields, isUnique, isReady, nulls };
+}
+
+/** Returns null for a missing field too, and undefined for a value that no key can hold. */
+function toIndexedValue(row: StoredFields, field: string): unknown {
+  return toKeyScalar(row[field]) ?? ((getOwnField(row, field) ?? null) === null ? null : undefined);
+}
+
+/** Returns whether one of the row's indexed fields is null or missing. */
+export function hasNull({ fields }: IndexDefinition, row: StoredFields | undefined): boolean {
+  return row !== undefined && fields.some((field) => toIndexedValue(row, field) === null);
+}
+
+/** Returns whether no other row may have this row's values in the index. Nulls never collide. */
+export function mustBeUnique(index: IndexDefinition, row: StoredFields | undefined): boolean {
+  return index.isUnique && !hasNull(index, row);
 }
 
 export function areIndexesEqual(one: IndexDefinition, other: IndexDefinition): boolean {
@@ -98,7 +151,7 @@ export function parseIndexEntry(value: Buffer): string {
 export class TableLayout {
   readonly name: string;
   readonly key: readonly string[];
-  readonly indexes: readonly IndexDefinition[];
+  readonly indexes: readonly DeclaredIndex[];
   /** The fields of the primary key and of the declared indexes. */
   readonly indexedFields: readonly string[];
   readonly catalogKey: string;
@@ -141,7 +194,7 @@ export class TableLayout {
     return this.#version;
   }
 
-  getIndex(name: PropertyKey): IndexDefinition {
+  getIndex(name: PropertyKey): DeclaredIndex {
     const index = this.indexes.find((declared) => declared.name === name);
     if (index !== undefined) return index;
     throw new QuoinError('WRONG_ARGUMENTS', `table '${this.name}' declares no index '${String(name)}'`);
@@ -157,14 +210,15 @@ export class TableLayout {
 
   /** Returns the key of a row's entry, or undefined if the row is not in the index. */
   toEntryKey(
-    { name, fields, isUnique }: IndexDefinition,
+    { name, fields, isUnique, nulls }: IndexDefinition,
     id: string,
     row: StoredFields | undefined,
   ): string | undefined {
-    const values = fields.map((field) => toKeyScalar(row?.[field]));
-    return values.includes(undefined)
-      ? undefined
-      : this.toIndexPrefix(name) + encodeTuple(values) + (isUnique ? '' : id);
+    if (row === undefined) return undefined;
+    const values = fields.map((field) => toIndexedValue(row, field));
+    const isNull = values.includes(null);
+    if (values.includes(undefined) || (isNull && nulls === undefined)) return undefined;
+    return this.toIndexPrefix(name) + encodeIndexTuple(values) + (isUnique && !isNull ? '' : id);
   }
 
   /** Each write creates a missing catalog. So a table without one has no rows, and all its indexes are ready. */
@@ -173,7 +227,8 @@ export class TableLayout {
       this.#version = this.#defaultVersion ?? this.#version;
       return {
         key: this.key,
-        indexes: this.indexes.map((index) => ({ ...index, isReady: true })),
+        indexes: this.indexes.map((index) => toListedIndex(index, true)),
+        requires: [],
         version: this.version,
       };
     }
@@ -197,8 +252,28 @@ export class TableLayout {
     return (this.version ?? -1) < Math.max(version, targetVersion);
   }
 
-  listUnbuilt(catalog: TableCatalog): IndexDefinition[] {
+  listUnbuilt(catalog: TableCatalog): DeclaredIndex[] {
     return this.indexes.filter((index) => this.findListed(catalog, index)?.isReady !== true);
+  }
+
+  /** Throws NOT_SUPPORTED if a write of this client could break a feature of the table. */
+  checkFeatures({ requires = [] }: { readonly requires?: unknown }): void {
+    const unknown = [requires].flat().find((feature) => !KNOWN_FEATURES.has(feature));
+    if (unknown !== undefined)
+      throw new QuoinError(
+        'NOT_SUPPORTED',
+        `table '${this.name}' requires the feature ${quoteKeyText(String(unknown))}, which this release does not know, so it cannot write the table`,
+        { remedy: 'Upgrade the package quoin in this application.' },
+      );
+  }
+
+  /** Returns the catalog's index of this declaration. Throws NOT_SUPPORTED unless it is built. */
+  requireBuilt(catalog: TableCatalog, declared: IndexDefinition): ListedIndex {
+    const listed = this.findListed(catalog, declared);
+    if (listed?.isReady === true) return listed;
+    throw new QuoinError('NOT_SUPPORTED', `index '${declared.name}' of table '${this.name}' is not built`, {
+      remedy: 'Await prepare() of the table first.',
+    });
   }
 
   /** Throws NOT_SUPPORTED if the table has a version, and `prepare` has work left. */

@@ -7,22 +7,35 @@
  * Invariants:
  * - a version is recorded only after its rows are rewritten and its indexes built, and never falls;
  * - the target version is recorded before its walk, so older code marks the rows that it writes behind the walk;
+ * - an index is marked as having its rows with null only after a walk that began when writers already added them;
  * - the catalog is deleted only by a commit that finds no rows.
  */
-import { asError, invariant, QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { InvalidValues } from '../json/invalid-values.js';
-import { warn } from '../known-options.js';
 import { isTransientError } from '../locks/lease.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import { readTransactionRange } from '../transactions/ranges.js';
 import { checkStructureBucket, transactOnBuffer } from '../transactions/structures.js';
 import { BATCH_ROWS, walkRows } from './batches.js';
 import { CatalogCache } from './catalog-cache.js';
-import { parseStoredFields, type TableCatalog, TableLayout } from './layout.js';
+import { groupIntoBatches } from './index-pages.js';
+import {
+  addNullEntries,
+  checkSparseDeclared,
+  listIncomplete,
+  listRowBatches,
+  removeOutdatedNullEntries,
+} from './indexes/null-entries.js';
+import {
+  type ListedIndex,
+  parseStoredFields,
+  type TableCatalog,
+  TableLayout,
+  toListedIndex,
+} from './layout.js';
 import { checkMigration } from './preview.js';
-import { groupIntoBatches } from './reader.js';
 import { MarkRepair } from './repair.js';
 import { readStoredCatalog, type TableParts, TableWriter } from './writer.js';
 
@@ -52,20 +65,6 @@ function changeCatalog(
   );
 }
 
-/** Reading a stale row warns of it. */
-async function warnIfStale({ format }: TableParts, row: Buffer): Promise<void> {
-  try {
-    await format.read('', row);
-  } catch {
-    // The calls that need the row report its error.
-  }
-}
-
-async function sampleRows(table: TableParts, signal: AbortSignal | undefined): Promise<void> {
-  const rows = table.bucket.entries({ prefix: table.layout.rowPrefix, limit: BATCH_ROWS, signal });
-  for await (const { value } of rows) await warnIfStale(table, value);
-}
-
 async function removeIndex(table: TableParts, name: string, held: ChangeOptions): Promise<boolean> {
   const { bucket, layout } = table;
   const before = await changeCatalog(table, held, ({ indexes }) => ({
@@ -91,13 +90,17 @@ async function migrateTable(table: TableParts, held: ChangeOptions, added: Set<s
   for (const index of layout.listUnbuilt(catalog)) {
     const list = (isReady: boolean) =>
       changeCatalog(table, held, ({ indexes }) => ({
-        indexes: [...indexes.filter(({ name }) => name !== index.name), { ...index, isReady }],
+        indexes: [...indexes.filter(({ name }) => name !== index.name), toListedIndex(index, isReady)],
       }));
     added.add(index.name);
     await list(false);
     await walkRows(table, held, async (writer, rows) => {
-      for (const { value } of rows.values()) await warnIfStale(table, value);
-      await writer.fillIndex({ ...index, isReady: false }, rows);
+      // After a rewrite, only older code leaves stale rows, and it marks them.
+      for (const [id, { value }] of layout.needsRewrite(catalog) ? [] : rows) {
+        const field = await table.staleRows.findStaleField(id, value, index.fields);
+        if (field !== undefined) throw table.staleRows.explain(id, field, catalog);
+      }
+      await writer.fillIndex(toListedIndex(index, false), rows);
     });
     await list(true);
     // Without a version, an index can be read as soon as it is built.
@@ -131,30 +134,42 @@ async function migrateOrUndo(table: TableParts, held: ChangeOptions): Promise<vo
   }
 }
 
-/** A row that older code has written must not stop a start, so all that goes wrong here is a warning. */
-async function repairOrWarn(
-  table: TableParts,
-  catalog: TableCatalog,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  const repair = new MarkRepair(table, { signal });
-  const subject = `table '${table.layout.name}'`;
-  try {
-    await repair.run(catalog.markOfAll);
-  } catch (error) {
-    signal?.throwIfAborted();
-    warn(`${subject}: rows that older code may have written are not migrated: ${asError(error).message}`);
+/** Mends the entries that clients of 0.9 have left wrong, and then rejects if the schema has changed without a migration. */
+async function reviewRows(table: TableParts, catalog: TableCatalog, options: ChangeOptions): Promise<void> {
+  const { layout, staleRows } = table;
+  const { signal } = options;
+  const indexes = catalog.indexes.filter(({ isReady, nulls }) => isReady && nulls !== undefined);
+  let staleId: string | undefined;
+  for await (const rows of listRowBatches(table, signal)) {
+    for (const index of indexes) await addNullEntries(table, index, rows, options);
+    for (const { id, bytes } of rows)
+      if (
+        staleId === undefined &&
+        (await staleRows.findStaleField(id, bytes, layout.indexedFields)) !== undefined
+      )
+        staleId = id;
+    // Without an index nothing needs mending, so a sample does.
+    if (catalog.indexes.length === 0) break;
   }
-  const hidden = repair.hiddenFields.describe();
-  // Code that is outdated itself would report the fields of newer code.
-  if (hidden !== '' && !table.layout.isOutdated(catalog))
-    warn(
-      `${subject}: older code has written values that this version does not show: ${hidden}; they are kept, but a migration, rewrite() or a row's next write stores only what upgrade returns (docs/develop/tables.md#changing-a-table)`,
-    );
-  if (repair.firstError !== undefined)
-    warn(
-      `${subject}: ${repair.failedRows} of the rows that older code has written cannot be migrated, so an index may miss them; check() lists them: ${repair.firstError.message}`,
-    );
+  for (const index of indexes) await removeOutdatedNullEntries(table, index, options);
+  if (staleId !== undefined) await staleRows.rejectIfStale(staleId, layout.indexedFields, signal);
+  staleRows.passAll();
+}
+
+/** Gives built indexes their rows with null. Readers ignore these entries until the walk has ended. */
+async function completeIndexes(table: TableParts, held: ChangeOptions): Promise<void> {
+  const advance = (nulls: ListedIndex['nulls']) =>
+    changeCatalog(table, held, (latest) => {
+      const names = listIncomplete(table, latest).map(({ name }) => name);
+      return {
+        indexes: latest.indexes.map((index) => (names.includes(index.name) ? { ...index, nulls } : index)),
+      };
+    });
+  const incomplete = listIncomplete(table, await advance('adding'));
+  if (incomplete.length === 0) return;
+  for await (const rows of listRowBatches(table, held.signal))
+    for (const index of incomplete) await addNullEntries(table, toListedIndex(index, true), rows, held);
+  await advance('indexed');
 }
 
 export async function prepareTable(table: TableParts, signal: AbortSignal | undefined): Promise<void> {
@@ -168,17 +183,21 @@ export async function prepareTable(table: TableParts, signal: AbortSignal | unde
     try {
       catalog = await openCatalog();
       if (isDone) break;
+      await checkSparseDeclared(table, catalog, signal);
       if (layout.listUnbuilt(catalog).length > 0 || layout.needsRewrite(catalog))
         await bucket.lock(layout.catalogKey, (held) => migrateOrUndo(table, held), { signal });
+      if (listIncomplete(table, catalog).length > 0)
+        await bucket.lock(layout.catalogKey, (held) => completeIndexes(table, held), { signal });
       isDone = true;
     } catch (error) {
       if (attempts >= MAX_PREPARE_ATTEMPTS || !hasErrorCode(error, 'LOCK_LOST', 'OUTCOME_UNKNOWN'))
         throw error;
     }
-  if (layout.version !== undefined) await repairOrWarn(table, catalog, signal);
+  const repair = new MarkRepair(table, { signal });
+  if (layout.version !== undefined) await repair.run(catalog.markOfAll);
   if (layout.isOutdated(catalog)) await removeMarksIfEmpty(table, { signal });
-  // The sample only warns, so a user who may not list keys can still prepare.
-  await sampleRows(table, signal).catch(() => undefined);
+  await reviewRows(table, catalog, { signal });
+  repair.throwIfFailed();
 }
 
 export function dropTableIndex(
@@ -266,6 +285,7 @@ export async function removeMarksIfEmpty(
 /** Deletes a batch of the entries and marks that have outlived their rows, and the catalog with the last batch. */
 async function dropIfEmpty({ layout }: TableParts, buffer: TransactionBuffer) {
   const catalog = await buffer.read(layout.catalogKey);
+  if (catalog !== undefined) layout.checkFeatures(parseStoredFields(catalog.value));
   if ((await listFirstKeys(buffer, layout.rowPrefix, 1)).length > 0) return 'has rows';
   for (const prefix of [layout.entryPrefix, layout.markPrefix]) {
     const keys = await listFirstKeys(buffer, prefix, BATCH_ROWS);

@@ -218,6 +218,15 @@ export function parseRowRange(
   };
 }
 
+/** Copies options that have been parsed, because the caller may reuse them before a miss makes the reader parse them again. */
+export function captureValues({ where, prefix, ...options }: UncheckedRowRange): UncheckedRowRange {
+  return {
+    ...options,
+    where: hasFields(where) ? { ...where } : undefined,
+    prefix: Array.isArray(prefix) ? [...(prefix as unknown[])] : undefined,
+  };
+}
+
 function toClearError(problem: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', `clear ${problem}`, {
     remedy: `Pass some of ${CLEAR_OPTIONS.join(', ')}, or nothing to delete all rows.`,

@@ -1,66 +1,31 @@
-/**
- * Reads rows by their key or through an index, inside or outside a transaction.
- *
- * Invariant: an entry of an index counts only if its row has the entry's values. An entry can outlive a row that has expired.
- */
-import type { IndexPage } from '../../base/encoding/index-page.js';
+/** Reads rows by their key or through an index, inside or outside a transaction. */
 import { QuoinError } from '../../base/errors.js';
 import { checkBucketOptions, checkCallback, checkLimit } from '../bucket/arguments.js';
 import type { CallOptions } from '../bucket/inputs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
 import { decodePages, InvalidValues } from '../json/invalid-values.js';
 import { isThenable } from '../json/values.js';
-import type { TransactionKeyedEntry } from '../transactions/types.js';
-import type { BoundTypeChecker } from './bound-types.js';
-import { INDEX_BATCH_ROWS, type TableScan } from './index-pages.js';
-import {
-  type IndexDefinition,
-  parseIndexEntry,
-  parseStoredFields,
-  type StoredFields,
-  type TableLayout,
-} from './layout.js';
-import { parseRowRange, type UncheckedRowRange } from './range.js';
+import { type FoundRow, IndexFollower } from './indexes/follower.js';
+import { IndexLoop } from './indexes/open-loops.js';
+import type { DeclaredIndex, StoredFields, TableLayout } from './layout.js';
+import { captureValues, parseRowRange, type RowRange, type UncheckedRowRange } from './range.js';
 import type { RowFormat } from './row-format.js';
 import type { RowSource } from './row-sources.js';
-import { encodeWholeTuple } from './tuples.js';
+import { type ParsedKey, parseKey, toKeyScalar } from './tuples.js';
 import type { RowEntry, RowPage } from './types.js';
 import type { TableParts } from './writer.js';
 
-interface FoundRow {
-  /** The key under which the row was found: its own, or that of an entry. */
-  readonly key: Buffer;
-  readonly id: string;
-  readonly bytes: Buffer;
-  readonly stored?: StoredFields;
+interface RowQuery {
+  readonly index: DeclaredIndex | undefined;
+  /** What the keys of the rows, or of the index, begin with. */
+  readonly base: string;
+  readonly fields: readonly string[];
+  readonly purpose: 'read' | 'count' | 'clear';
 }
 
 const DEFAULT_PAGE_ROWS = 100;
 /** Bounds the reads that one `getMany` has in flight. */
 const CONCURRENT_READS = 1000;
-
-export async function* groupIntoBatches<Item>(
-  items: AsyncIterable<Item>,
-  size: number,
-): AsyncIterable<Item[]> {
-  const batch: Item[] = [];
-  for await (const item of items) if (batch.push(item) === size) yield batch.splice(0);
-  if (batch.length > 0) yield batch;
-}
-
-/** Passes the first key of the pages to `check` before it yields any row, or undefined if they have none. */
-async function* checkFirstKey(
-  pages: AsyncIterable<FoundRow[]>,
-  check: (key: Buffer | undefined) => Promise<void>,
-): AsyncIterable<FoundRow[]> {
-  let isEmpty = true;
-  for await (const page of pages) {
-    if (isEmpty && page.length > 0) await check(page[0]!.key);
-    isEmpty &&= page.length === 0;
-    yield page;
-  }
-  if (isEmpty) await check(undefined);
-}
 
 /** Ends the pages after `limit` rows. */
 async function* limitPages(pages: AsyncIterable<FoundRow[]>, limit: number): AsyncIterable<FoundRow[]> {
@@ -78,99 +43,98 @@ function toPosition(key: Buffer, base: string): string {
 }
 
 export class TableReader {
+  readonly #parts: TableParts;
   readonly #layout: TableLayout;
   readonly #format: RowFormat;
-  readonly #boundTypes: BoundTypeChecker;
   readonly #source: RowSource;
-  /** The catalog's version never falls, so a lookup that finds a row checks it only once. */
-  #isPrepared = false;
-  /** The stored catalog with which an index has last passed the check. It comes with each page, and seldom changes. */
-  readonly #readyCatalogs = new Map<IndexDefinition, Buffer>();
+  readonly #follower: IndexFollower;
 
-  constructor({ layout, format, boundTypes }: TableParts, source: RowSource) {
-    this.#boundTypes = boundTypes;
-    this.#layout = layout;
-    this.#format = format;
+  constructor(parts: TableParts, source: RowSource) {
+    this.#parts = parts;
+    this.#layout = parts.layout;
+    this.#format = parts.format;
     this.#source = source;
+    this.#follower = new IndexFollower(parts.layout, source);
   }
 
   async get(key: unknown, options: CallOptions | undefined): Promise<object | undefined> {
     checkBucketOptions('table.get', options);
-    return await this.#readRow(encodeWholeTuple(this.#layout.key, key), options?.signal);
+    return await this.#readRow(parseKey(this.#layout.key, key), options?.signal);
   }
 
   /** All keys are checked before the first is read. */
   async getMany(keys: Iterable<unknown>, options: CallOptions | undefined): Promise<(object | undefined)[]> {
     checkBucketOptions('table.getMany', options);
-    const ids = toCheckedArray(keys).map((key) => encodeWholeTuple(this.#layout.key, key));
+    const parsed = toCheckedArray(keys).map((key) => parseKey(this.#layout.key, key));
     const rows: (object | undefined)[] = [];
-    while (rows.length < ids.length) {
-      const batch = ids.slice(rows.length, rows.length + CONCURRENT_READS);
-      rows.push(...(await Promise.all(batch.map((id) => this.#readRow(id, options?.signal)))));
+    while (rows.length < parsed.length) {
+      const batch = parsed.slice(rows.length, rows.length + CONCURRENT_READS);
+      rows.push(...(await Promise.all(batch.map((key) => this.#readRow(key, options?.signal)))));
     }
     return rows;
   }
 
-  async #readRow(id: string, signal: AbortSignal | undefined): Promise<object | undefined> {
-    const row = await this.#source.read(this.#layout.rowPrefix + id, signal);
-    return row && (await this.#format.read(id, row.value));
+  async #readRow(
+    { values, encoded }: ParsedKey,
+    signal: AbortSignal | undefined,
+  ): Promise<object | undefined> {
+    const { rowPrefix, key } = this.#layout;
+    const row = await this.#source.read(rowPrefix + encoded, signal);
+    if (row !== undefined) return await this.#format.read(encoded, row.value);
+    const id = await this.#parts.misses.resolveKey(rowPrefix, key, values, signal);
+    if (id === undefined) return undefined;
+    const converted = await this.#source.read(rowPrefix + id, signal);
+    return converted && (await this.#format.read(id, converted.value));
   }
 
   async getByIndex(
-    index: IndexDefinition,
-    values: unknown,
+    index: DeclaredIndex,
+    key: unknown,
     options: CallOptions | undefined,
   ): Promise<object | undefined> {
     checkBucketOptions('table.get', options);
     if (!index.isUnique)
       throw new QuoinError('WRONG_ARGUMENTS', `index '${index.name}' is not unique; read it with entries`);
-    const signal = options?.signal;
-    const key = this.#layout.toIndexPrefix(index.name) + encodeWholeTuple(index.fields, values);
-    const page = await this.#source.followEntry(key, signal);
-    const [followed] = page?.entries ?? [];
-    let found: FoundRow | undefined;
-    if (page === undefined || followed?.row === 'omitted')
-      found = await this.#findByReads(index, key, signal);
-    else {
-      found = followed && this.#matchRow(index, followed.key, followed.entry.value, followed.row?.value);
-      // A miss counts only if the index is complete.
-      if (found === undefined || this.#mayBeUnprepared) this.#checkReady(index, page.catalog?.value);
+    const [{ misses, staleRows }, signal] = [this.#parts, options?.signal];
+    const base = this.#layout.toIndexPrefix(index.name);
+    const { values, encoded } = parseKey(index.fields, key);
+    let found = await this.#follower.findRow(index, base + encoded, signal);
+    if (found === undefined) {
+      // Only a miss can be the fault of a stale row.
+      await staleRows.checkFirstUse(index, signal);
+      const converted = await misses.resolveKey(base, index.fields, values, signal);
+      if (converted !== undefined) found = await this.#follower.findRow(index, base + converted, signal);
     }
-    return found && (await this.#format.read(found.id, found.bytes, found.stored));
+    return found && (await this.#decode(index, found, signal));
   }
 
-  get #mayBeUnprepared(): boolean {
-    return this.#layout.version !== undefined && !this.#isPrepared;
-  }
-
-  async #findByReads(
-    index: IndexDefinition,
-    key: string,
+  /** Rejects if an index has led to a stale row, because that shows another value than was asked for. */
+  #decode(
+    index: DeclaredIndex | undefined,
+    { id, bytes, stored }: FoundRow,
     signal: AbortSignal | undefined,
-  ): Promise<FoundRow | undefined> {
-    let entry = await this.#source.read(key, signal);
-    if (this.#mayBeUnprepared) await this.#requireReady(index, signal);
-    for (;;) {
-      const found = entry && (await this.#follow(index, Buffer.from(key), entry.value, signal));
-      if (found !== undefined) return found;
-      // A miss counts only if the index is complete, and the value has not just passed to another row.
-      await this.#requireReady(index, signal);
-      const missed = entry;
-      entry = await this.#source.read(key, signal);
-      if (entry?.version === missed?.version) return undefined;
-    }
+  ): object | Promise<object> {
+    if (index === undefined) return this.#format.read(id, bytes, stored);
+    // The schema and `upgrade` may change their input.
+    const indexed = index.fields.map((field) => toKeyScalar(stored?.[field]));
+    const check = (row: object): object | Promise<object> =>
+      index.fields.every((field, at) => indexed[at] === toKeyScalar((row as StoredFields)[field]))
+        ? row
+        : this.#parts.staleRows.checkFound(index, id, signal).then(() => row);
+    const row = this.#format.read(id, bytes, stored);
+    return isThenable(row) ? row.then(check) : check(row);
   }
 
   /** Without an index, the rows come in the order of their primary keys. */
   entries(
-    index: IndexDefinition | undefined,
+    index: DeclaredIndex | undefined,
     options: UncheckedRowRange = {},
   ): AsyncIterable<RowEntry<object>> {
     return decodePages(() => {
       const { pages, base, limit } = this.#findRows(index, options, 'read');
-      const decode = ({ key, id, bytes, stored }: FoundRow): RowEntry<object> | Promise<RowEntry<object>> => {
-        const position = toPosition(key, base);
-        const row = this.#format.read(id, bytes, stored);
+      const decode = (found: FoundRow): RowEntry<object> | Promise<RowEntry<object>> => {
+        const position = toPosition(found.key, base);
+        const row = this.#decode(index, found, options.signal);
         return isThenable(row)
           ? row.then((value: object) => ({ value, position }))
           : { value: row, position };
@@ -180,7 +144,7 @@ export class TableReader {
   }
 
   /** One more row than the limit is looked for, but not decoded, so that the last page is known to be the last. */
-  async page(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<RowPage<object>> {
+  async page(index: DeclaredIndex | undefined, options: UncheckedRowRange = {}): Promise<RowPage<object>> {
     checkBucketOptions('table.page', options);
     const limit = checkLimit(options.limit ?? DEFAULT_PAGE_ROWS);
     const { filter, ...range } = options as UncheckedRowRange & { filter?: (row: object) => unknown };
@@ -196,13 +160,13 @@ export class TableReader {
     let seenRows = 0;
     let lastKey: Buffer | undefined;
     for await (const page of pages)
-      for (const { key, id, bytes, stored } of page) {
+      for (const found of page) {
         if ((filter === undefined ? seenRows++ : rows.length) === limit)
           return finish(toPosition(lastKey!, base));
-        lastKey = key;
+        lastKey = found.key;
         let row: object;
         try {
-          const reading = this.#format.read(id, bytes, stored);
+          const reading = this.#decode(index, found, options.signal);
           row = isThenable(reading) ? await reading : reading;
         } catch (error) {
           await invalid.add(error);
@@ -214,7 +178,7 @@ export class TableReader {
   }
 
   /** Walks the range, because clients of 0.6 would not maintain a counter. */
-  async count(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<number> {
+  async count(index: DeclaredIndex | undefined, options: UncheckedRowRange = {}): Promise<number> {
     const { pages, limit } = this.#findRows(index, options, 'count');
     let count = 0;
     for await (const page of limitPages(pages, limit)) count += page.length;
@@ -227,129 +191,71 @@ export class TableReader {
     for await (const page of limitPages(pages, limit)) for (const { id } of page) yield id;
   }
 
-  #findRows(
-    index: IndexDefinition | undefined,
-    options: UncheckedRowRange,
-    purpose: 'read' | 'count' | 'clear',
-  ) {
+  #findRows(index: DeclaredIndex | undefined, options: UncheckedRowRange, purpose: RowQuery['purpose']) {
     checkBucketOptions(purpose === 'read' ? 'table.entries' : `table.${purpose}`, options);
-    const base = index === undefined ? this.#layout.rowPrefix : this.#layout.toIndexPrefix(index.name);
-    const { scan, bounds } = parseRowRange(base, index?.fields ?? this.#layout.key, options);
-    let pages =
-      index === undefined
-        ? this.#listRows(this.#source.listRows(scan, purpose !== 'read'))
-        : this.#followRange(index, scan);
-    const [types, range] = [this.#boundTypes, { base, bounds, signal: scan.signal }];
-    if (purpose === 'clear') pages = checkFirstKey(pages, (key) => types.rejectMismatch(range, key));
-    else if (!types.hasChecked(range))
-      pages = checkFirstKey(pages, (key) => types.warnOfMismatch(range, key));
-    return { pages, base, limit: scan.limit };
+    const { name, key, rowPrefix } = this.#layout;
+    const base = index === undefined ? rowPrefix : this.#layout.toIndexPrefix(index.name);
+    const query = { index, base, fields: index?.fields ?? key, purpose };
+    const range = parseRowRange(base, query.fields, options);
+    if (index === undefined && range.nullField !== undefined)
+      throw new QuoinError(
+        'WRONG_ARGUMENTS',
+        `isNull() needs an index, because the field ${range.nullField} of the primary key of table '${name}' is never null`,
+      );
+    const pages =
+      range.bounds.length === 0
+        ? this.#listPages(query, range)
+        : this.#listChecked(query, range, captureValues(options));
+    return { pages, base, limit: range.scan.limit };
   }
 
-  async *#listRows(pages: AsyncIterable<readonly TransactionKeyedEntry[]>): AsyncIterable<FoundRow[]> {
+  /** Checks the types of the bounds before the first row. If there is none, it tries the values as the schema would store them. */
+  async *#listChecked(
+    query: RowQuery,
+    range: RowRange,
+    options: UncheckedRowRange | undefined,
+  ): AsyncIterable<FoundRow[]> {
+    const { base, fields, purpose } = query;
+    const lookup = { base, bounds: range.bounds, signal: range.scan.signal };
+    let isEmpty = true;
+    for await (const page of this.#listPages(query, range)) {
+      if (isEmpty && page.length > 0) {
+        await this.#parts.boundTypes.rejectMismatch(lookup, page[0]!.key, purpose === 'clear');
+        isEmpty = false;
+      }
+      yield page;
+    }
+    if (!isEmpty || options === undefined) return;
+    const converted = await this.#parts.misses.resolve(lookup);
+    if (converted !== undefined)
+      yield* this.#listChecked(query, parseRowRange(base, fields, options, converted), undefined);
+  }
+
+  #listPages({ index, base, purpose }: RowQuery, range: RowRange): AsyncIterable<FoundRow[]> {
+    return index === undefined
+      ? this.#listRows(range, purpose !== 'read')
+      : this.#listIndexed(index, base, range);
+  }
+
+  async *#listRows({ scan }: RowRange, keysOnly: boolean): AsyncIterable<FoundRow[]> {
     const { length } = this.#layout.rowPrefix;
-    for await (const page of pages)
+    for await (const page of this.#source.listRows(scan, keysOnly))
       yield page.map(({ key, keyBytes, value }) => ({ key: keyBytes, id: key.slice(length), bytes: value }));
   }
 
-  async *#followRange(index: IndexDefinition, scan: TableScan): AsyncIterable<FoundRow[]> {
-    for await (const part of this.#source.followRange(scan))
-      if ('entries' in part) yield* this.#matchPage(index, part, scan.signal);
-      else if (this.#source.isTransaction) yield* this.#followEach(index, part, scan);
-      else yield* this.#followInBatches(index, part, scan);
-  }
-
-  async *#matchPage(
-    index: IndexDefinition,
-    { catalog, entries }: IndexPage,
-    signal: AbortSignal | undefined,
-  ): AsyncIterable<FoundRow[]> {
-    this.#checkReady(index, catalog?.value);
-    const rows: FoundRow[] = [];
-    for (const { key, entry, row } of entries) {
-      // An omitted row is long, so the loop holds only one at a time.
-      if (row === 'omitted') yield rows.splice(0);
-      const found =
-        row === 'omitted'
-          ? await this.#follow(index, key, entry.value, signal)
-          : this.#matchRow(index, key, entry.value, row?.value);
-      if (found !== undefined) rows.push(found);
+  async *#listIndexed(index: DeclaredIndex, base: string, range: RowRange): AsyncIterable<FoundRow[]> {
+    const { bucket, staleRows } = this.#parts;
+    // The loop of a transaction does not see the entries that it adds.
+    const loop = this.#source.isTransaction ? undefined : new IndexLoop(bucket, base, range.scan);
+    try {
+      for await (const page of this.#follower.followRange(index, range)) {
+        const sampling = staleRows.checkFirstUse(index, range.scan.signal);
+        if (sampling !== undefined) await sampling;
+        yield loop?.admit(page) ?? page;
+      }
+      await staleRows.checkFirstUse(index, range.scan.signal);
+    } finally {
+      loop?.close();
     }
-    yield rows;
-  }
-
-  /** A transaction reads a row only when its loop gets there, or it would miss the loop's own writes and conflict needlessly. */
-  async *#followEach(
-    index: IndexDefinition,
-    entries: AsyncIterable<TransactionKeyedEntry>,
-    { signal }: TableScan,
-  ): AsyncIterable<FoundRow[]> {
-    let count = 0;
-    for await (const { keyBytes, value } of entries) {
-      // The catalog arrives with the first page, and the commit checks that it has not changed.
-      if (count++ === 0) await this.#requireReady(index, signal);
-      const row = await this.#follow(index, keyBytes, value, signal);
-      if (row !== undefined) yield [row];
-    }
-    if (count === 0) await this.#requireReady(index, signal);
-  }
-
-  async *#followInBatches(
-    index: IndexDefinition,
-    entries: AsyncIterable<TransactionKeyedEntry>,
-    { limit, signal }: TableScan,
-  ): AsyncIterable<FoundRow[]> {
-    await this.#requireReady(index, signal);
-    for await (const batch of groupIntoBatches(entries, Math.min(limit, INDEX_BATCH_ROWS))) {
-      const rows = await Promise.all(
-        batch.map(({ keyBytes, value }) => this.#follow(index, keyBytes, value, signal)),
-      );
-      yield rows.filter((row) => row !== undefined);
-    }
-    // Check again: a concurrent dropIndex would truncate the scan.
-    await this.#requireReady(index, signal);
-  }
-
-  async #follow(
-    index: IndexDefinition,
-    key: Buffer,
-    entry: Buffer,
-    signal: AbortSignal | undefined,
-  ): Promise<FoundRow | undefined> {
-    const row = await this.#source.read(this.#layout.rowPrefix + parseIndexEntry(entry), signal);
-    return this.#matchRow(index, key, entry, row?.value);
-  }
-
-  /** Returns the row if it has the entry's values. */
-  #matchRow(
-    index: IndexDefinition,
-    key: Buffer,
-    entry: Buffer,
-    bytes: Buffer | undefined,
-  ): FoundRow | undefined {
-    if (bytes === undefined) return undefined;
-    const id = parseIndexEntry(entry);
-    const stored = parseStoredFields(bytes);
-    return this.#layout.toEntryKey(index, id, stored) === key.toString('utf8')
-      ? { key, id, bytes, stored }
-      : undefined;
-  }
-
-  async #requireReady(index: IndexDefinition, signal: AbortSignal | undefined): Promise<void> {
-    this.#checkReady(index, (await this.#source.read(this.#layout.catalogKey, signal))?.value);
-  }
-
-  #checkReady(index: IndexDefinition, storedCatalog: Buffer | undefined): void {
-    if (storedCatalog !== undefined && this.#readyCatalogs.get(index)?.equals(storedCatalog) === true) return;
-    const layout = this.#layout;
-    const catalog = layout.parseCatalog(storedCatalog);
-    layout.checkPrepared(catalog);
-    this.#isPrepared = true;
-    if (layout.findListed(catalog, index)?.isReady !== true)
-      throw new QuoinError('NOT_SUPPORTED', `index '${index.name}' of table '${layout.name}' is not built`, {
-        remedy: 'Await prepare() of the table first.',
-      });
-    // The bytes are a view of the whole page.
-    if (storedCatalog !== undefined) this.#readyCatalogs.set(index, Buffer.from(storedCatalog));
   }
 }

@@ -3,20 +3,17 @@
  *
  * Invariant: a row that cannot be migrated keeps its mark, and holds back no other row.
  */
-import { asError } from '../../base/errors.js';
+import { asError, QuoinError } from '../../base/errors.js';
 import type { KeyedEntry } from '../bucket/bucket.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
+import { InvalidValueError } from '../json/invalid-value-error.js';
 import { transactOnBuffer } from '../transactions/structures.js';
 import { BATCH_ROWS, listRowIds, visitRows } from './batches.js';
+import { groupIntoBatches } from './index-pages.js';
 import type { TableCatalog } from './layout.js';
 import { parseMark, toMarkBytes } from './marks.js';
-import { groupIntoBatches } from './reader.js';
-import { HiddenFieldTally } from './row-repair.js';
 import { isUnindexable, type TableParts, TableWriter } from './writer.js';
-
-/** This bounds the memory of a repair. Beyond it, a warning may count a row twice. */
-const MAX_COUNTED_IDS = 100_000;
 
 function concernsOneRow(error: unknown): boolean {
   return (
@@ -26,11 +23,11 @@ function concernsOneRow(error: unknown): boolean {
 
 export class MarkRepair {
   changedRows = 0;
-  failedRows = 0;
-  firstError: Error | undefined;
-  readonly hiddenFields = new HiddenFieldTally();
-  /** Several marks may name one row, and only its first repair sees it as the older code has left it. */
-  readonly #countedIds = new Set<string>();
+  #failedRows = 0;
+  /** The first failure that `onInvalid` has not taken. */
+  #firstError: Error | undefined;
+  /** A rewrite has passed the invalid rows to `onInvalid` already. */
+  #hasRewritten = false;
   readonly #table: TableParts;
   readonly #options: ChangeOptions;
 
@@ -43,11 +40,12 @@ export class MarkRepair {
   async run(markOfAll: TableCatalog['markOfAll'], hasRewritten = false): Promise<void> {
     const { bucket, layout } = this.#table;
     const { signal } = this.#options;
+    this.#hasRewritten = hasRewritten;
     if (markOfAll !== undefined && markOfAll.version < (layout.version ?? -1)) {
       if (!hasRewritten)
         for await (const ids of groupIntoBatches(listRowIds(this.#table, signal), BATCH_ROWS))
           await this.#migrate(ids);
-      if (this.failedRows === 0) await this.#removeMarkOfAll(markOfAll.unique);
+      if (this.#failedRows === 0) await this.#removeMarkOfAll(markOfAll.unique);
     }
     for await (const marks of groupIntoBatches(
       bucket.entries({ prefix: layout.markPrefix, signal }),
@@ -62,6 +60,14 @@ export class MarkRepair {
     }
   }
 
+  /** An index may miss a row that is not migrated, so the caller must learn of it. */
+  throwIfFailed(): void {
+    const error = this.#firstError;
+    if (error === undefined) return;
+    if (error instanceof QuoinError) error.message += ' (in a row that older code has written)';
+    throw error;
+  }
+
   /** Returns the ids of the rows that stay as they are because of an error. */
   async #migrate(ids: readonly string[]): Promise<string[]> {
     const failures = new Map<string, unknown>();
@@ -74,7 +80,7 @@ export class MarkRepair {
         (outcomes) => {
           for (const [id, outcome] of outcomes)
             if (outcome instanceof Error) failures.set(id, outcome);
-            else this.#count(id, outcome.isChanged, outcome.hiddenFields);
+            else this.changedRows += Number(outcome.isChanged);
         },
       );
     try {
@@ -87,19 +93,13 @@ export class MarkRepair {
           failures.set(id, error);
         });
     }
-    for (const error of failures.values()) this.firstError ??= asError(error);
-    this.failedRows += failures.size;
+    const { onInvalid } = this.#table.format.options;
+    for (const error of failures.values())
+      if (!(error instanceof InvalidValueError) || onInvalid === undefined)
+        this.#firstError ??= asError(error);
+      else if (!this.#hasRewritten) await onInvalid(error);
+    this.#failedRows += failures.size;
     return [...failures.keys()];
-  }
-
-  #count(id: string, isChanged: boolean, hiddenFields: readonly string[]): void {
-    this.changedRows += Number(isChanged);
-    if (this.#countedIds.has(id)) return;
-    if (isChanged || hiddenFields.length > 0) {
-      if (this.#countedIds.size === MAX_COUNTED_IDS) this.#countedIds.clear();
-      this.#countedIds.add(id);
-    }
-    this.hiddenFields.add(hiddenFields);
   }
 
   /** Older code cannot finish the migration, so it only notes how far the rows have come. */

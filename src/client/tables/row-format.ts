@@ -18,11 +18,9 @@ import {
   copyPlainData,
   findDifferingPath,
   hasFields,
-  isThenable,
   type RetainedFields,
   retainFields,
 } from '../json/values.js';
-import { warn } from '../known-options.js';
 import { type FieldPath, listFieldValues, mapFieldValues, removeField } from './field-paths.js';
 import {
   parseStoredFields,
@@ -105,34 +103,9 @@ export class RowFormat {
     return this.#json.decode(this.#layout.rowPrefix + id, bytes);
   }
 
-  /**
-   * Like `decode`, but it warns of a stale row, may throw, and makes no promise that it can do without. The schema gets `stored`,
-   * so the caller must not use that again.
-   */
+  /** Like `decode`, but it may throw, and makes no promise that it can do without. The schema gets `stored`, and may change it. */
   read(id: string, bytes: Buffer, stored = tryParseFields(bytes)): object | Promise<object> {
-    const { indexedFields, rowPrefix } = this.#layout;
-    // The schema and `upgrade` may change their input.
-    const indexed = indexedFields.map((field) => toKeyScalar(stored?.[field]));
-    const value = this.#json.decodeAtOnce(rowPrefix + id, bytes, stored);
-    return isThenable(value)
-      ? value.then((row: object) => this.#warnIfStale(indexed, row))
-      : this.#warnIfStale(indexed, value);
-  }
-
-  /** `indexed` has the stored values of the layout's indexed fields. */
-  #warnIfStale(indexed: readonly unknown[], value: object): object {
-    const { name, key, indexedFields } = this.#layout;
-    for (const field of indexedFields.filter(
-      (field, at) => indexed[at] !== toKeyScalar((value as StoredFields)[field]),
-    ))
-      warn(
-        `table '${name}': the schema changes the stored value of the field ${field} when it reads a row, so ${
-          key.includes(field)
-            ? 'its primary key misses it; rewrite() cannot change a key, so delete the row and set it again'
-            : 'an index misses it and may take duplicates; call rewrite(), or raise the option version and call prepare()'
-        }`,
-      );
-    return value;
+    return this.#json.decodeAtOnce(this.#layout.rowPrefix + id, bytes, stored);
   }
 
   /** Returns the fields of the key and the declared indexes that are not stored as they are read. */

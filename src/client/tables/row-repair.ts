@@ -20,11 +20,6 @@ import { parseStoredFields, type StoredFields } from './layout.js';
 import { type EncodedRow, type RowFormat, toRowBytes } from './row-format.js';
 import { quoteTuple } from './tuples.js';
 
-export interface RepairedRow extends EncodedRow {
-  /** The fields whose stored values a read does not show. */
-  readonly hiddenFields: readonly string[];
-}
-
 /** Each field costs several validations, and a row may use its fields as a map. */
 const MAX_HIDDEN_FIELDS = 100;
 
@@ -41,13 +36,6 @@ export class HiddenFieldTally {
 
   list(): { readonly field: string; readonly rows: number }[] {
     return [...this.#rows].map(([field, rows]) => ({ field, rows }));
-  }
-
-  /** Returns a part of a warning, or empty text if no field is hidden. */
-  describe(): string {
-    return [...this.#rows]
-      .map(([field, rows]) => `the field ${field} in ${rows} ${rows === 1 ? 'row' : 'rows'}`)
-      .join(', ');
   }
 }
 
@@ -89,26 +77,57 @@ async function affectsRead(format: RowFormat, stored: StoredFields, path: FieldP
 }
 
 /** Returns the fields of `before` that `repaired` still has, and that a read does not show. */
-export async function listHiddenFields(
+async function listHiddenPaths(
   format: RowFormat,
   before: StoredFields,
   repaired: StoredFields,
   migrated: EncodedRow,
-): Promise<string[]> {
-  const hidden: string[] = [];
+): Promise<FieldPath[]> {
+  const hidden: FieldPath[] = [];
   let probes = 0;
   const visit = async (path: FieldPath): Promise<void> => {
     const kept = listFieldValues(repaired, path);
     const shown = listFieldValues(migrated.value, path);
     if (areEqual(kept, shown)) return;
     if (shown.length === 0) {
-      if (++probes <= MAX_HIDDEN_FIELDS && !(await affectsRead(format, before, path)))
-        hidden.push(path.join('.'));
+      if (++probes <= MAX_HIDDEN_FIELDS && !(await affectsRead(format, before, path))) hidden.push(path);
     } else if (kept.every(hasFields)) for (const child of listChildPaths(before, path)) await visit(child);
-    else if (!areEqual(kept, listFieldValues(migrated.stored, path))) hidden.push(path.join('.'));
+    else if (!areEqual(kept, listFieldValues(migrated.stored, path))) hidden.push(path);
   };
   await visit([]);
   return hidden;
+}
+
+export async function listHiddenFields(...args: Parameters<typeof listHiddenPaths>): Promise<string[]> {
+  return (await listHiddenPaths(...args)).map((path) => path.join('.'));
+}
+
+/** Returns whether the row's next write would lose a value that no read shows, as when `upgrade` prefers a field's new name. */
+async function isDiscarded(
+  format: RowFormat,
+  bytes: Buffer,
+  path: FieldPath,
+  value: object,
+): Promise<boolean> {
+  const before = parseStoredFields(bytes);
+  const name = path.join('.');
+  // A field that reads show has a newer value, which `upgrade` has chosen.
+  if (listFieldValues(value, path).length > 0) return false;
+  if (format.dropped.some((dropped) => name === dropped || name.startsWith(`${dropped}.`))) return false;
+  if (areEqual(listFieldValues(before, path), listFieldValues(await format.upgrade(bytes), path)))
+    return false;
+  if (await affectsRead(format, before, path)) return false;
+  // An earlier repair may have stored what `upgrade` makes of this value, under the new name.
+  for (const successor of Object.keys(before).slice(0, MAX_HIDDEN_FIELDS)) {
+    const original = removeField(before, [successor]);
+    if (
+      successor !== path[0] &&
+      (await format.readsAs(original, value)) &&
+      (await affectsRead(format, original, path))
+    )
+      return false;
+  }
+  return true;
 }
 
 /** Returns the stored fields for which the schema reads a fallback. */
@@ -128,13 +147,17 @@ async function findCaughtFields(
   return Object.fromEntries(caught);
 }
 
-/** `migrated` is what a migration would make of the stored `bytes`. Rejects with CONDITION_FAILED if a field would have to go. */
+/**
+ * `migrated` is what a migration would make of the stored `bytes`. Rejects with CONDITION_FAILED if a field would have to go, now or
+ * at the next write. Code that `isOutdated` itself cannot judge the latter, because it does not know the fields of newer code.
+ */
 export async function encodeRepairedRow(
   format: RowFormat,
   migrated: EncodedRow,
   bytes: Buffer,
   indexedFields: readonly string[],
-): Promise<RepairedRow> {
+  isOutdated: boolean,
+): Promise<EncodedRow> {
   const before = parseStoredFields(bytes);
   const rewritten = parseStoredFields(toRowBytes(migrated.stored));
   const after = { ...rewritten, ...(await findCaughtFields(format, migrated, bytes)) };
@@ -149,8 +172,17 @@ export async function encodeRepairedRow(
       !hasFields(before) || Object.keys(before).every((name) => stored[name] !== undefined),
       'a repair removes no stored field',
     );
-    const hiddenFields = await listHiddenFields(format, before, stored, { ...migrated, stored: rewritten });
-    return { ...migrated, stored, hiddenFields };
+    const hidden = isOutdated
+      ? []
+      : await listHiddenPaths(format, before, stored, { ...migrated, stored: rewritten });
+    for (const path of hidden)
+      if (await isDiscarded(format, bytes, path, migrated.value))
+        throw new QuoinError(
+          'CONDITION_FAILED',
+          `row ${quoteTuple(migrated.id)} has a value in the field ${path.join('.')} that this version does not show, and that its next write would lose`,
+          { remedy: 'Let upgrade prefer this field to its successor, or name it in the option dropped.' },
+        );
+    return { ...migrated, stored };
   }
   const removed = Object.keys(before).filter((name) => !Object.hasOwn(after, name));
   throw new QuoinError(

@@ -129,10 +129,15 @@ export function encodeArgument(subject: string, parts: readonly unknown[]): stri
   return encodeTuple(parts);
 }
 
-/** Encodes an argument that has a value for each field. */
-export function encodeWholeTuple(fields: readonly string[], key: unknown): string {
-  const parts: readonly unknown[] = Array.isArray(key) ? key : [key];
-  if (parts.length === fields.length) return encodeArgument('the key', parts);
+export interface ParsedKey {
+  readonly values: readonly unknown[];
+  readonly encoded: string;
+}
+
+/** Parses an argument that has a value for each field. */
+export function parseKey(fields: readonly string[], key: unknown): ParsedKey {
+  const values: unknown[] = Array.isArray(key) ? [...(key as unknown[])] : [key];
+  if (values.length === fields.length) return { values, encoded: encodeArgument('the key', values) };
   throw new QuoinError('WRONG_ARGUMENTS', `the key must have the values of [${fields.join(', ')}]`);
 }
 

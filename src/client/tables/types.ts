@@ -2,9 +2,9 @@
 import type { Changes } from '../bucket/changes.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import type { JsonOptions } from '../json/options.js';
-import type { KeyPart, RangeCondition } from './lookups/conditions.js';
+import type { KeyPart, NullCondition, RangeCondition } from './lookups/conditions.js';
 
-export type { KeyPart, RangeBounds, RangeCondition } from './lookups/conditions.js';
+export type { KeyPart, NullCondition, RangeBounds, RangeCondition } from './lookups/conditions.js';
 
 /** The names of the fields of `Row` whose type is `Allowed`. */
 export type FieldName<Row, Allowed> = string &
@@ -15,10 +15,26 @@ export type FieldName<Row, Allowed> = string &
 /** The fields of a primary key, which every row must have. */
 export type KeyFields<Row> = readonly FieldName<Row, KeyPart>[];
 
-/** The fields of each index, by its name. A row is not in an index if one of them is missing or null. */
+/** An index with options. A plain list of fields is short for `{ fields }`. */
+export interface IndexOptions<Fields> {
+  readonly fields: Fields;
+  /**
+   * `true` leaves out the rows in which one of the fields is null or missing. By default a new index has them, and a stored index that
+   * lacks some makes `prepare` reject. `false` lets `prepare` add them.
+   */
+  readonly sparse?: boolean | undefined;
+}
+
+/** The declaration of an index whose fields have these names. */
+export type IndexDeclaration<Name> = readonly Name[] | IndexOptions<readonly Name[]>;
+
+/** The fields of each index, by its name. Null and a missing field sort first, and never collide in a unique index. */
 export type IndexFields<Row> = Readonly<
-  Record<string, readonly FieldName<Row, KeyPart | null | undefined>[]>
+  Record<string, IndexDeclaration<FieldName<Row, KeyPart | null | undefined>>>
 >;
+
+/** The list of fields in the declaration of an index. */
+export type DeclaredFields<Index> = Index extends IndexOptions<infer Fields> ? Fields : Index;
 
 export interface TableOptions<Key, Unique, Ordered> extends Pick<JsonOptions, 'upgrade' | 'onInvalid'> {
   /** The fields of the primary key. They cannot change once the table has been written. */
@@ -44,8 +60,8 @@ export interface TableShape {
   readonly input: object;
   readonly row: object;
   readonly key: readonly string[];
-  readonly unique: Readonly<Record<string, readonly string[]>>;
-  readonly indexes: Readonly<Record<string, readonly string[]>>;
+  readonly unique: Readonly<Record<string, IndexDeclaration<string>>>;
+  readonly indexes: Readonly<Record<string, IndexDeclaration<string>>>;
 }
 
 /** The values of some fields, as a tuple. */
@@ -79,11 +95,12 @@ export interface RowRangeOptions<Values> extends CallOptions {
   readonly after?: string | null | undefined;
 }
 
-/** Values for the first fields of a primary key or an index, and a value or a `range` for the next one. */
+/** Values or `isNull()` for the first fields of a primary key or an index, and a value or a `range` for the next one. */
 export type RowWhere<Row, Fields> = {
   readonly [Name in Fields[number & keyof Fields] & keyof Row]?:
     | NonNullable<Row[Name]>
-    | RangeCondition<NonNullable<Row[Name]>>;
+    | RangeCondition<NonNullable<Row[Name]>>
+    | (null extends Row[Name] ? NullCondition : undefined extends Row[Name] ? NullCondition : never);
 };
 
 export interface RowQueryOptions<Row, Fields> extends RowRangeOptions<FieldValues<Row, Fields>> {
@@ -174,7 +191,7 @@ export interface MigrationPreview {
 }
 
 export interface TableIndex<Row, Fields> {
-  /** Yields rows in the order of the fields. Outside a transaction, a row that moves meanwhile may be missed or repeated. */
+  /** Yields rows in the order of the fields. Outside a transaction, a row that moves meanwhile may be missed, and repeated if another store has moved it. */
   entries(options?: RowQueryOptions<Row, Fields>): AsyncIterable<RowEntry<Row>>;
   /** Returns the first rows of a range: `limit` of them, 100 by default, less those that `onInvalid` has received. */
   page(options?: RowPageOptions<Row, Fields>): Promise<RowPage<Row>>;
@@ -219,8 +236,12 @@ export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<
   ): Promise<Shape['row'] | undefined>;
   /** Returns whether the row existed. */
   delete(key: RowKey<Shape['row'], Shape['key']>, options?: ChangeOptions): Promise<boolean>;
-  index<Name extends keyof Shape['unique']>(name: Name): UniqueIndex<Shape['row'], Shape['unique'][Name]>;
-  index<Name extends keyof Shape['indexes']>(name: Name): TableIndex<Shape['row'], Shape['indexes'][Name]>;
+  index<Name extends keyof Shape['unique']>(
+    name: Name,
+  ): UniqueIndex<Shape['row'], DeclaredFields<Shape['unique'][Name]>>;
+  index<Name extends keyof Shape['indexes']>(
+    name: Name,
+  ): TableIndex<Shape['row'], DeclaredFields<Shape['indexes'][Name]>>;
 }
 
 export interface Table<Shape extends TableShape> extends TransactionTable<Shape> {
@@ -234,7 +255,7 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   /**
    * Rewrites the rows if `version` has risen, and builds the declared indexes that the table lacks, while others write.
    * It rejects before it changes a row if that would lose the value of a field that is not in `dropped`.
-   * It also indexes the rows that older code has written since, and keeps their fields. It is safe to repeat, also in several processes.
+   * It also indexes the rows that older code or clients of 0.9 have written since, and keeps their fields. It is safe to repeat, also in several processes.
    */
   prepare(options?: CallOptions & { readonly dryRun?: false }): Promise<void>;
   prepare(options?: PrepareOptions): Promise<MigrationPreview | undefined>;
@@ -247,7 +268,7 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   check(options?: CallOptions): Promise<TableCheck>;
   /**
    * Deletes the rows of a range in batches, by default all, and returns their number. The indexes and the version stay.
-   * It rejects an unknown option, an empty condition, and a bound that is undefined or has another type than its field.
+   * It rejects an unknown option, an empty condition, and a `from` or `to` for only some fields of the key without `prefix`.
    */
   clear(options?: RowQueryOptions<Shape['row'], Shape['key']> & ChangeOptions): Promise<number>;
   /** Deletes the rows, the indexes and the version. Returns whether the table existed. A later write creates it again. */

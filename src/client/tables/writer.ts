@@ -9,26 +9,30 @@
  */
 
 import { invariant, QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import { hasBucketTtl, LostExpiryError } from '../bucket/expiry.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { InvalidValueError } from '../json/invalid-value-error.js';
 import { findDifferingPath } from '../json/values.js';
-import { warn } from '../known-options.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import { checkStructureBucket, type StructureBucket } from '../transactions/structures.js';
 import type { TransactionEntry } from '../transactions/types.js';
-import type { BoundTypeChecker } from './bound-types.js';
 import type { CatalogCache } from './catalog-cache.js';
+import { reportRemovedEntry } from './indexes/open-loops.js';
+import type { StaleRowGuard } from './indexes/stale-rows.js';
 import {
-  areIndexesEqual,
   type ListedIndex,
+  mustBeUnique,
   parseIndexEntry,
   parseStoredFields,
   type StoredFields,
   type TableCatalog,
   type TableLayout,
+  tryParseFields,
 } from './layout.js';
+import type { BoundTypeChecker } from './lookups/bound-types.js';
+import type { MissResolver } from './lookups/misses.js';
 import { markRow } from './marks.js';
 import { type EncodedRow, type RowFormat, toRowBytes } from './row-format.js';
 import { encodeRepairedRow } from './row-repair.js';
@@ -40,16 +44,17 @@ export type RowTtl = number | 'keep' | undefined;
 export type RowChanges = ((row: object) => unknown) | StoredFields;
 
 export interface TableParts {
-  readonly bucket: StructureBucket;
+  readonly bucket: StructureBucket & { readonly storeIdentity: object };
   readonly layout: TableLayout;
   readonly format: RowFormat;
   readonly catalogs: CatalogCache;
   readonly boundTypes: BoundTypeChecker;
+  readonly misses: MissResolver;
+  readonly staleRows: StaleRowGuard;
 }
 
-/** Says whether a row or one of its entries has changed, and which fields a repair has found hidden; or why the row cannot be read. */
-type RewriteOutcome =
-  { readonly isChanged: boolean; readonly hiddenFields: readonly string[] } | InvalidValueError;
+/** Says whether a row or one of its entries has changed, or why the row cannot be read. */
+type RewriteOutcome = { readonly isChanged: boolean } | InvalidValueError;
 
 /** Runs `work` in the caller's transaction, or in one of its own. */
 export type RunTableWrite = <Result>(
@@ -87,17 +92,19 @@ export async function readStoredCatalog(
 
 /** Its calls must follow each other, except for reads. */
 export class TableWriter {
-  readonly #bucket: StructureBucket;
+  readonly #bucket: TableParts['bucket'];
   readonly #layout: TableLayout;
   readonly #format: RowFormat;
   readonly #catalogs: CatalogCache;
+  readonly #misses: MissResolver;
+  readonly #staleRows: StaleRowGuard;
   readonly #buffer: TransactionBuffer;
   readonly #assumesFree: boolean;
   #staged: Map<string, StagedWrite> | undefined;
 
   /** With `assumesFree`, only the commit checks that a new unique value is free, which saves a round trip. A rerun must read it. */
   constructor(
-    { bucket, layout, format, catalogs }: TableParts,
+    { bucket, layout, format, catalogs, misses, staleRows }: TableParts,
     buffer: TransactionBuffer,
     assumesFree = false,
   ) {
@@ -106,6 +113,8 @@ export class TableWriter {
     this.#layout = layout;
     this.#format = format;
     this.#catalogs = catalogs;
+    this.#misses = misses;
+    this.#staleRows = staleRows;
     this.#buffer = buffer;
   }
 
@@ -117,8 +126,10 @@ export class TableWriter {
   async openCatalog(): Promise<TableCatalog> {
     const stored = await this.#buffer.readShared(this.#layout.catalogKey);
     const catalog = this.#catalogs.parse(this.#buffer, stored);
+    this.#layout.checkFeatures(catalog);
     if (stored === undefined) {
       await checkStructureBucket(this.#bucket, 'table', this.#buffer.signal);
+      this.#staleRows.passAll();
       this.saveCatalog(catalog);
     }
     return catalog;
@@ -143,9 +154,16 @@ export class TableWriter {
   /** Writes all rows in their order, or none. Returns whether all of them were new. */
   async set(rows: readonly EncodedRow[], ttlMs: RowTtl, isExpiryNamed: boolean): Promise<boolean> {
     if (rows.length > 1) {
-      const unique = (await this.readCatalog()).indexes.filter(({ isUnique }) => isUnique);
+      const { indexes } = await this.readCatalog();
       await Promise.all(
-        rows.flatMap(({ id, stored }) => [this.readRow(id), this.#fetchEntries(unique, id, stored)]),
+        rows.flatMap(({ id, stored }) => [
+          this.readRow(id),
+          this.#fetchEntries(
+            indexes.filter((index) => mustBeUnique(index, stored)),
+            id,
+            stored,
+          ),
+        ]),
       );
     }
     let areNew = true;
@@ -169,7 +187,7 @@ export class TableWriter {
     this.#catalogs.assume(this.#buffer);
     const catalog = await this.openCatalog();
     this.#layout.checkPrepared(catalog);
-    this.#warnOfUnbuilt(catalog.indexes);
+    await this.#checkUniqueIndexes(catalog);
     return rows.every((row) => this.#bufferUnread(row, catalog, ttlMs));
   }
 
@@ -186,13 +204,14 @@ export class TableWriter {
 
   #bufferUnread({ id, stored }: EncodedRow, catalog: TableCatalog, ttlMs: RowTtl): boolean {
     const layout = this.#layout;
-    const writes = [
-      { key: Buffer.from(layout.rowPrefix + id), value: toRowBytes(stored), mustBeAbsent: true },
-    ];
+    const bytes = toRowBytes(stored);
+    this.#misses.offer(stored, bytes);
+    const writes = [{ key: Buffer.from(layout.rowPrefix + id), value: bytes, mustBeAbsent: true }];
     const value = Buffer.from(JSON.stringify(id));
     for (const index of catalog.indexes) {
       const key = layout.toEntryKey(index, id, stored);
-      if (key !== undefined) writes.push({ key: Buffer.from(key), value, mustBeAbsent: index.isUnique });
+      if (key !== undefined)
+        writes.push({ key: Buffer.from(key), value, mustBeAbsent: mustBeUnique(index, stored) });
     }
     const newTtlMs = ttlMs === 'keep' ? undefined : ttlMs;
     const isWritten = this.#buffer.setUnread(writes, newTtlMs);
@@ -253,7 +272,8 @@ export class TableWriter {
     rows: ReadonlyMap<string, TransactionEntry>,
     isRepair: boolean,
   ): Promise<Map<string, RewriteOutcome>> {
-    const { indexes, version } = await this.readCatalog();
+    const catalog = await this.readCatalog();
+    const { indexes, version } = catalog;
     const keepsNestedFields = isRepair || version !== this.#layout.version;
     const indexedFields = indexes.flatMap(({ fields }) => fields);
     const encodings = await Promise.all(
@@ -264,8 +284,14 @@ export class TableWriter {
             await this.#format.encodeAgain(id, old.value, keepsNestedFields),
           );
           const row = isRepair
-            ? await encodeRepairedRow(this.#format, migrated, old.value, indexedFields)
-            : { ...migrated, hiddenFields: [] };
+            ? await encodeRepairedRow(
+                this.#format,
+                migrated,
+                old.value,
+                indexedFields,
+                this.#layout.isOutdated(catalog),
+              )
+            : migrated;
           await Promise.all(
             [row.stored, parseStoredFields(old.value)].map((fields) =>
               this.#fetchEntries(indexes, id, fields),
@@ -282,12 +308,7 @@ export class TableWriter {
     await this.#stage(async () => {
       for (const [at, [id, old]] of [...rows].entries()) {
         const row = encodings[at]!;
-        outcomes.set(
-          id,
-          'stored' in row
-            ? { isChanged: await this.#rewriteRow(indexes, row, old), hiddenFields: row.hiddenFields }
-            : row,
-        );
+        outcomes.set(id, 'stored' in row ? { isChanged: await this.#rewriteRow(indexes, row, old) } : row);
       }
     });
     return outcomes;
@@ -317,14 +338,15 @@ export class TableWriter {
   /** Adds rows to an index that is being built. */
   async fillIndex(index: ListedIndex, rows: ReadonlyMap<string, TransactionEntry>): Promise<void> {
     const entries = [...rows].flatMap(([id, row]) => {
-      const key = this.#layout.toEntryKey(index, id, parseStoredFields(row.value));
-      return key === undefined ? [] : { id, row, key };
+      const stored = tryParseFields(row.value);
+      const key = this.#layout.toEntryKey(index, id, stored);
+      return key === undefined ? [] : { id, row, key, isUnique: mustBeUnique(index, stored) };
     });
     // The checks must follow each other, so their keys are fetched together first.
-    if (index.isUnique) await Promise.all(entries.map(({ key }) => this.#buffer.read(key)));
+    await Promise.all(entries.filter(({ isUnique }) => isUnique).map(({ key }) => this.#buffer.read(key)));
     await this.#stage(async () => {
-      for (const { id, row, key } of entries) {
-        await this.#requireFree(index, key, id);
+      for (const { id, row, key, isUnique } of entries) {
+        if (isUnique) await this.#requireFree(index, key, id);
         this.#setEntry(key, id, this.#computeEntryTtl(row));
       }
     });
@@ -343,6 +365,7 @@ export class TableWriter {
       this.#staged = undefined;
     }
     const layout = this.#layout;
+    layout.checkFeatures(catalog);
     const isOutdated = layout.isOutdated(catalog);
     for (const [key, { entry, ttlMs }] of staged) {
       if (entry === undefined) this.#buffer.delete(key);
@@ -366,6 +389,7 @@ export class TableWriter {
 
   async #readForWrite(id: string): Promise<TransactionEntry | undefined> {
     const [row, catalog] = await Promise.all([this.#read(this.#layout.rowPrefix + id), this.readCatalog()]);
+    this.#layout.checkFeatures(catalog);
     this.#layout.checkPrepared(catalog);
     return row;
   }
@@ -375,17 +399,20 @@ export class TableWriter {
     await Promise.all(indexes.map((index) => this.#findOwnEntry({ ...index, isReady: false }, id, row)));
   }
 
-  #warnOfUnbuilt(indexes: readonly ListedIndex[]): void {
-    for (const index of this.#layout.indexes)
-      if (index.isUnique && !indexes.some((listed) => listed.isReady && areIndexesEqual(listed, index)))
-        warn(
-          `table '${this.#layout.name}': the unique index '${index.name}' is not enforced until prepare() has built it`,
-        );
+  /** An index that is unbuilt, or that misses stale rows, would let a duplicate pass. */
+  async #checkUniqueIndexes(catalog: TableCatalog): Promise<void> {
+    for (const index of this.#layout.indexes) {
+      if (!index.isUnique) continue;
+      this.#layout.requireBuilt(catalog, index);
+      const sampling = this.#staleRows.checkFirstUse(index, this.#buffer.signal);
+      if (sampling !== undefined) await sampling;
+    }
   }
 
   async #put(row: EncodedRow, old: TransactionEntry | undefined, ttlMs: RowTtl): Promise<void> {
-    const { indexes } = await this.openCatalog();
-    this.#warnOfUnbuilt(indexes);
+    const catalog = await this.openCatalog();
+    const { indexes } = catalog;
+    await this.#checkUniqueIndexes(catalog);
     const stored = old === undefined ? row.stored : await this.#format.keepUnknownFields(row, old.value);
     await this.#replace(indexes, row.id, old, stored, ttlMs);
   }
@@ -415,13 +442,15 @@ export class TableWriter {
     const layout = this.#layout;
     invariant(this.#buffer.hasRead(Buffer.from(layout.catalogKey)), 'the commit of a row checks the catalog');
     invariant(stored === undefined || layout.toId(stored) === id, 'a row is stored under its primary key');
-    const before = old && parseStoredFields(old.value);
+    const before = old && tryParseFields(old.value);
     const changes = await Promise.all(
       indexes.map(async (index) => {
         const added = layout.toEntryKey(index, id, stored);
         const removed = await this.#findOwnEntry(index, id, before);
         if (index.isReady && removed === added) return { added: ttlMs === 'keep' ? undefined : added };
-        if (added !== undefined) await this.#requireFree(index, added, id);
+        if (added !== undefined && mustBeUnique(index, stored)) await this.#requireFree(index, added, id);
+        if (removed !== undefined)
+          reportRemovedEntry(this.#bucket, layout.toIndexPrefix(index.name), removed, id);
         return { removed, added };
       }),
     );
@@ -436,7 +465,9 @@ export class TableWriter {
       if (removed !== undefined) this.#write(removed, undefined);
       if (added !== undefined) this.#setEntry(added, id, entryTtlMs);
     }
-    this.#write(layout.rowPrefix + id, stored && toRowBytes(stored), ttlMs, old?.expiresAt);
+    const bytes = stored && toRowBytes(stored);
+    if (stored !== undefined) this.#misses.offer(stored, bytes!);
+    this.#write(layout.rowPrefix + id, bytes, ttlMs, old?.expiresAt);
   }
 
   /** While an index is built, a row may have no entry, or be a duplicate whose entry belongs to another row. */
@@ -447,7 +478,9 @@ export class TableWriter {
   ): Promise<string | undefined> {
     try {
       const key = this.#layout.toEntryKey(index, id, row);
-      if (key === undefined || index.isReady) return key;
+      // A client of 0.9 can store a row with null whose other values fit into no key.
+      if (key === undefined || Buffer.byteLength(key) > LIMITS.maxKeyBytes) return undefined;
+      if (index.isReady) return key;
       return (await this.readOwner(key)) === id ? key : undefined;
     } catch (error) {
       return ignoreUnindexable(error);
@@ -466,7 +499,6 @@ export class TableWriter {
 
   /** Returns the id of another row that holds a unique value. */
   async #findOtherOwner(index: ListedIndex, key: string, id: string): Promise<string | undefined> {
-    if (!index.isUnique) return undefined;
     if (this.#assumesFree) this.#buffer.assume(key, undefined);
     const owner = await this.readOwner(key);
     if (owner === undefined || owner === id) return undefined;

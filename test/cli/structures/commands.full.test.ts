@@ -242,7 +242,8 @@ test('the number of reads does not grow with rows and jobs', async () => {
     ['table list', 3, 400],
     ['queue list', 6, 400],
     ['table rows rows --limit 10', 2, 11],
-    ['table rows rows --limit 10 --index byId --reverse', 15, 11],
+    // The first use of an index samples 100 rows.
+    ['table rows rows --limit 10 --index byId --reverse', 15, 111],
     ['queue dead jobs --limit 10 --after 1400', 11, 0],
   ] as const) {
     vi.clearAllMocks();

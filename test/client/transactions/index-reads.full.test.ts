@@ -162,7 +162,11 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
         onTestFinished(() => client.close());
         return declare(client.bucket(bucket.name));
       };
-      expect(await listCommands(() => logIn('reader').index('byTeam').count(), 3)).toEqual([READ_INDEX]);
+      // The first use of an index samples the rows.
+      expect(await listCommands(() => logIn('reader').index('byTeam').count(), 3)).toEqual([
+        READ_INDEX,
+        'quoin.range',
+      ]);
       for (const name of ['someRows', 'noScan'] as const)
         expect(await logIn(name).index('byEmail').get('a@x')).toEqual(toUser('a'));
       const denied = { code: 'NOT_PERMITTED' };

@@ -248,7 +248,7 @@ export async function recordRowHistory(
   const rareCalls: typeof calls = {
     corrupt: () =>
       bucket
-        .set(`${rowPrefix}n8000000000000000#`, pick(['', 'null', '7', '{"id":0,"team":1,"mail":"A"}']))
+        .set(`${rowPrefix}n8000000000000000#`, pick(['', 'null', '7', '{"id":0,"team":1,"mail":"a"}']))
         .then(() => 0),
     migrate: () => declare(2).prepare(),
   };

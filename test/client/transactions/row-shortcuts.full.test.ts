@@ -97,18 +97,6 @@ test('loops and pages skip an invalid row where a library has replaced the globa
   expect(onInvalid).toHaveBeenCalledTimes(2);
 });
 
-test('a read warns of a stale row although upgrade changes the parsed row in place', async () => {
-  const warnings = recordTableWarnings();
-  await bucket.table('stale', User, { key: ['id'] }).set({ id: 1, mail: 'ADA' });
-  const users = bucket.table('stale', User, {
-    key: ['id'],
-    indexes: { byMail: ['mail'] },
-    upgrade: (row) => Object.assign(row, { mail: 'ada' }),
-  });
-  expect(await users.get(1)).toEqual({ id: 1, mail: 'ada' });
-  expect([...warnings]).toEqual([expect.stringContaining('the stored value of the field mail')]);
-});
-
 test('a number in a key has the bits of its double, flipped so that they sort', () => {
   const [random, double] = [seededRandom(1), Buffer.alloc(8)];
   const drawn = Array.from({ length: 1000 }, () => (random() - 0.5) * 10 ** (600 * random() - 300));

@@ -143,12 +143,10 @@ test('clear takes text that only marks an end of ISO days', async () => {
     expect(await days.clear({ to: [end] })).toBe(1);
 });
 
-test('a read warns of a bound of another type, also in an index', async () => {
-  const warnings = recordWarnings();
+test('a read rejects a bound of another type, also in an index', async () => {
   const byDay = (await openReadings()).index('byDay');
-  expect([await byDay.count({ where: { day: range({ lt: 1 }) } }), warnings]).toEqual([3, []]);
-  expect(await byDay.count({ to: ['1' as never] })).toBe(9);
-  expect(warnings).toEqual([expect.stringContaining('text for the field day')]);
+  expect(await byDay.count({ where: { day: range({ lt: 1 }) } })).toBe(3);
+  await expect(byDay.count({ to: ['1' as never] })).rejects.toThrow('text for the field day');
 });
 
 test('clear takes either type of a key with mixed types, also one that no row has', async () => {

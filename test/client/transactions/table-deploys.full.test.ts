@@ -1,15 +1,15 @@
 /**
  * A model of deploys. Each seed draws a schema and changes it twice, while old and new code write, also through the last release's client.
- * Untouched fields read as before for old and new code, and each index agrees with the rows, rejects, or has warned.
+ * Untouched fields read as before for old and new code, and each index agrees with the rows, rejects, or waits for the repair of marked rows.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { z } from 'zod';
 import { type Bucket, type connect, QuoinError } from '../../../src/client/index.js';
 import { effort } from '../../support/effort.js';
 import { beforeAllWithReleasedClient } from '../../support/released-client.js';
 import { seededRandom } from '../../support/seeded-random.js';
-import { beforeEachWithBucket, collect } from './setup.js';
+import { beforeEachWithBucket, collect, recordWarnings } from './setup.js';
 
 type Row = Record<string, unknown> & { id: number; email: string; team?: string };
 type Draw = <Item>(items: readonly Item[]) => Item;
@@ -88,7 +88,7 @@ function drawProgram(draw: Draw, name: string, hasVersion: boolean) {
       unique: { byEmail: ['email'] },
       indexes,
       ...(upgrades && { upgrade: (stored) => ({ team: 'red', ...stored }) }),
-      ...(hasVersion && { version: deploy }),
+      version: hasVersion ? deploy : 1,
     });
     const drawRow = (id: number): Row => ({
       id,
@@ -160,25 +160,23 @@ beforeEachWithBucket('an embedded node', (fresh, _, nodes) => {
 });
 afterAll(() => released?.close());
 
-/** A process emits each warning once, and a limited number of them, so later seeds reuse the names of tables. */
-const warnings: string[] = [];
-
 test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
   'rows and indexes stay consistent through the random deploys of seed %i',
   async (seed) => {
-    const spy = vi
-      .spyOn(process, 'emitWarning')
-      .mockImplementation((text) => void warnings.push(String(text)));
-    onTestFinished(() => spy.mockRestore());
+    const warnings = recordWarnings();
     const random = seededRandom(seed);
     const draw: Draw = (items) => items[Math.floor(random() * items.length)]!;
     const hasVersion = seed % 2 === 0;
-    const name = `deploys${seed % 8}`;
-    const declare = drawProgram(draw, name, hasVersion);
-    const expectTrueOrWarned = async (code: Code): Promise<void> => {
-      const [{ stale, missing, invalid }, isTrue] = [await code.table.check(), await areIndexesTrue(code)];
-      expect([stale === 0, missing, invalid]).toEqual([isTrue, 0, 0]);
-      if (!isTrue) expect(warnings.join()).toContain(`table '${name}': the schema changes the stored value`);
+    const declare = drawProgram(draw, 'deploys', hasVersion);
+    /** A new handle makes the first use of each index. */
+    const expectTrueOrRejected = async (code: Code): Promise<void> => {
+      const { stale, invalid } = await code.table.check();
+      expect(invalid).toBe(0);
+      if (stale === 0 || hasVersion) return expect(await areIndexesTrue(code)).toBe(stale === 0);
+      const counts = ['byEmail', ...(code.hasTeamIndex ? ['byTeam'] : [])].map((name) =>
+        code.table.index(name).count(),
+      );
+      await expect(Promise.all(counts)).rejects.toThrow('declare version: 2');
     };
     let running: Code[] = [];
     for (const deploy of DEPLOYS) {
@@ -195,10 +193,15 @@ test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
         await expect(table.index('byEmail').get('a')).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
         await deleteDuplicates();
       }
+      if (!hasVersion && (await table.check()).stale > 0) {
+        await expect(table.prepare()).rejects.toThrow('declare version: 2');
+        await deleteDuplicates();
+        await table.rewrite();
+      }
       const rows = await listRows(table.entries());
       await table.prepare();
       expect(await listRows(table.entries())).toEqual(rows);
-      if (hasVersion) expect(await areIndexesTrue(code)).toBe(true);
+      expect([await areIndexesTrue(code), (await table.check()).missing]).toEqual([true, 0]);
       running.push(code, declare(released!.bucket(bucket.name), deploy));
       // This makes the released client write the catalog, which must keep its version.
       await running.at(-1)!.table.dropIndex('none');
@@ -207,13 +210,14 @@ test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
         await writeAndCheck(draw, writer, code).catch((error: unknown) => {
           if (!(error instanceof QuoinError && error.message.includes('unique index'))) throw error;
         });
-        if (step % 5 === 0) await expectTrueOrWarned(code);
+        if (step % 5 === 0) await expectTrueOrRejected(declare(bucket, deploy));
       }
       running = running.slice(-2);
       await deleteDuplicates();
       await table.rewrite();
       expect([await areIndexesTrue(code), await table.rewrite()]).toEqual([true, 0]);
     }
-    expect(warnings.filter((text) => !/changes the stored value/.test(text))).toEqual([]);
+    // The released client warns of stale rows.
+    expect(warnings.filter((text) => !text.includes('changes the stored value'))).toEqual([]);
   },
 );

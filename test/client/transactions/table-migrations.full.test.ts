@@ -69,13 +69,10 @@ describe('after a rollback', () => {
     expect(await listKeys('')).toEqual([]);
   });
 
-  test('a duplicate causes a warning and keeps its mark, and the other rows of its commit are migrated', async () => {
+  test('a duplicate makes prepare reject and keeps its mark, and the other rows of its commit are migrated', async () => {
     const old = await deployAndRollBack();
     await old.setMany([{ id: 200, mail: 'ada' }, { id: 201, mail: 'ADA' }, { id: 202 }]);
-    await openSecond().prepare();
-    expect(warnings).toContainEqual(
-      expect.stringMatching(/1 of the rows that older code has written.*byMail/),
-    );
+    await expect(openSecond().prepare()).rejects.toThrow(/byMail.*older code has written/);
     expect([await countOpen(), (await listKeys('old:')).length]).toEqual([122, 1]);
     await openSecond().delete(200);
     await openSecond().prepare();
@@ -113,7 +110,8 @@ describe('after a rollback', () => {
     const old = await deployAndRollBack();
     await bucket.transaction(async (tx) => {
       await tx.table(old).set({ id: 200 });
-      for (let key = 2; key < LIMITS.maxPostedOperations; key++) tx.delete(`other:${key}`);
+      // The row and its two entries count, and so does the catalog.
+      for (let key = 4; key < LIMITS.maxPostedOperations; key++) tx.delete(`other:${key}`);
     });
     await openSecond().prepare();
     expect(await countOpen()).toBe(121);
@@ -126,7 +124,7 @@ describe('after a rollback', () => {
     const old = bucket.table('orders', Order, { key: ['id'], upgrade, version: 1 });
     await bucket.transaction(async (tx) => {
       await tx.table(old).set({ id: 2 });
-      for (let key = 2; key < LIMITS.maxPostedOperations; key++) tx.delete(`other:${key}`);
+      for (let key = 4; key < LIMITS.maxPostedOperations; key++) tx.delete(`other:${key}`);
     });
     await old.prepare();
     expect((await openSecond().get(1))?.state).toBe('paid');

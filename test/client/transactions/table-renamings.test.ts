@@ -85,30 +85,29 @@ test.each([{ dryrun: true }, { dry_run: true }, { drRun: true }, 'dryRun', true]
   },
 );
 
-test('a repair keeps a value of older code that the new code does not show, and warns of it', async () => {
-  const warnings = recordWarnings();
+test('a repair keeps a value of older code that the new code does not show, and rejects until upgrade reads it', async () => {
   const [before, after] = [openBefore(), openAfter(({ mail, ...row }) => ({ email: mail, ...row }))];
   await before.set({ id: 1, mail: 'first' });
   await after.prepare();
   await before.set({ id: 1, mail: 'second' });
-  await after.prepare();
+  for (let call = 0; call < 2; call++)
+    await expect(after.prepare()).rejects.toThrow('a value in the field mail');
   expect(await before.get(1)).toMatchObject({ mail: 'second' });
-  expect(warnings).toEqual([expect.stringContaining('the field mail in 1 row')]);
+  const corrected = openAfter(({ mail, ...row }) => (mail === undefined ? row : { ...row, email: mail }));
+  await corrected.prepare();
+  expect([(await corrected.get(1))?.email, await readStored('old')]).toEqual(['second', '']);
 });
 
-test('a repair keeps an indexed value for which the new schema has a fallback, and warns of it', async () => {
-  const warnings = recordWarnings();
+test('a repair keeps an indexed value for which the new schema has a fallback', async () => {
   const Narrow = z.object({ ...COMMON, mail: z.enum(['known']).catch('known') });
   const after = bucket.table('guests', Narrow, { key: ['id'], indexes: { byMail: ['mail'] }, version: 2 });
   await after.prepare();
   await openBefore().setMany([1, 2].map((id) => ({ id, mail: 'older' })));
   await after.prepare();
   expect(await openBefore().get(1)).toMatchObject({ mail: 'older' });
-  expect(warnings).toContainEqual(expect.stringContaining('the field mail in 2 rows'));
 });
 
 test("with the manual's two deploys, each version reads every write of the other, before and after a repair", async () => {
-  const warnings = recordWarnings();
   const before = openBefore(({ email, ...row }) => ({ mail: email, ...row }));
   const after = openAfter(({ mail, ...row }) => (mail === undefined ? row : { ...row, email: mail }));
   const writes = [
@@ -122,7 +121,6 @@ test("with the manual's two deploys, each version reads every write of the other
       await act();
       expect([(await before.get(1))?.mail, (await after.get(1))?.email]).toEqual([`m${step}`, `m${step}`]);
     }
-  expect(warnings.filter((text) => text.includes('does not show'))).toEqual([]);
 });
 
 test('after a rollback, a table that is cleared keeps no marks', async () => {

@@ -201,18 +201,14 @@ describe('an index on a field that a new schema transforms differently', () => {
     bucket.table(name, Row.extend({ email }), { key, unique: { byEmail: ['email'] }, version });
   const lower = z.string().toLowerCase();
 
-  test.each(['prepare', 'get'])(
-    'warns at %s without a version, and is repaired by rewrite',
-    async (method) => {
-      await declare(z.string(), undefined, method).set({ id: 1, email: 'Ada' });
-      const next = declare(lower, undefined, method);
-      await (method === 'get' ? next.get(1) : next.prepare());
-      expect(warnings).toEqual([expect.stringMatching(/field email.*rewrite\(\)/)]);
-      expect(await next.check()).toMatchObject({ ...SOUND, rows: 1, stale: 1, samples: { stale: [1] } });
-      await next.rewrite();
-      expect(await next.check()).toMatchObject(SOUND);
-    },
-  );
+  test('makes prepare reject without a raised version, and is repaired by rewrite', async () => {
+    await declare(z.string()).set({ id: 1, email: 'Ada' });
+    const next = declare(lower);
+    await expect(next.prepare()).rejects.toThrow(/field email.*version: 2/);
+    expect(await next.check()).toMatchObject({ ...SOUND, rows: 1, stale: 1, samples: { stale: [1] } });
+    await next.rewrite();
+    expect(await next.check()).toMatchObject(SOUND);
+  });
 
   test('rejects calls until prepare has succeeded for its version', async () => {
     const [old, next] = [declare(z.string(), 1), declare(lower, 2)];
@@ -248,7 +244,7 @@ describe('an index on a field that a new schema transforms differently', () => {
     await openRaw().set({ id: 2 });
     expect(await table.check()).toMatchObject({ rows: 2, samples: { missing: [1], invalid: [2] } });
     await expect(table.rewrite()).rejects.toMatchObject({ code: 'WRONG_TYPE' });
-    expect(await table.index('byEmail').count()).toBe(1);
+    expect(await table.index('byEmail').count({ prefix: ['a'] })).toBe(1);
     store.machine.nowMs += 2000;
     await table.delete(2);
     expect(await table.index('byEmail').count()).toBe(0);
@@ -256,10 +252,11 @@ describe('an index on a field that a new schema transforms differently', () => {
     expect(await collect(bucket.entries({ prefix: 'table:' }))).toEqual([]);
   });
 
-  test('warns if the catalog has other fields under its name', async () => {
+  test('rejects writes if the catalog has other fields under its name', async () => {
     await bucket.table('other', Row, { key, unique: { byEmail: ['id'] } }).prepare();
-    await declare(lower, undefined, 'other').set({ id: 1, email: 'a' });
-    expect(warnings).toEqual([expect.stringContaining('not enforced')]);
+    await expect(declare(lower, undefined, 'other').set({ id: 1, email: 'a' })).rejects.toThrow(
+      'another definition',
+    );
   });
 });
 

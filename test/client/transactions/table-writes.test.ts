@@ -401,8 +401,9 @@ describe('maintenance', () => {
     expect(await readCatalog()).toEqual(before);
   });
 
-  test('without a version keeps an index that was built before another fails', async () => {
+  test('of a table without a version keeps an index that was built before another fails', async () => {
     await openPlain().setMany([0, 1].map((id) => ({ id, name: 'Ada' })));
+    await bucket.set(CATALOG, JSON.stringify({ ...(await readCatalog()), version: undefined }));
     const failing = bucket.table('users', User, { key: ['id'], unique: { byId: ['id'], byName: ['name'] } });
     await expect(failing.prepare()).rejects.toMatchObject({ duplicate: { index: 'byName' } });
     expect((await readCatalog()).indexes).toMatchObject([{ name: 'byId', isReady: true }]);
@@ -437,7 +438,10 @@ describe('maintenance', () => {
     expect([
       await users.dropIndex('by'),
       await users.dropIndex('by'),
-      await users.index('byName').count(),
+      await bucket
+        .table('users', User, { key: ['id'], indexes: { byName: ['name'] } })
+        .index('byName')
+        .count(),
       (await listKeys('index:')).length,
     ]).toEqual([true, false, 1, 1]);
   });
@@ -470,7 +474,7 @@ describe('maintenance', () => {
     await openIndexed(2).prepare();
     await openPlain(1).set({ id: 1, name: 'Ada' });
     vi.spyOn(TableWriter.prototype, 'rewrite').mockImplementation(failWith('NO_LEADER'));
-    await openIndexed(2).prepare();
+    await expect(openIndexed(2).prepare()).rejects.toMatchObject({ code: 'NO_LEADER' });
     expect(await listKeys('old:')).toHaveLength(1);
   });
 });
@@ -487,7 +491,6 @@ describe('prepare', () => {
   });
 
   test.each<[string, () => Promise<unknown>]>([
-    ['a row cannot be migrated', async () => bucket.set((await listKeys('row:'))[0]!, '{"id":0}')],
     ['newer code has migrated the table', () => changeCatalog({ version: 3 })],
     [
       'it is written again meanwhile',
@@ -498,6 +501,17 @@ describe('prepare', () => {
     await changeCatalog({ markOfAll: { version: 1, unique: 'first' } });
     await disturb();
     await openPlain(2).prepare();
+    expect((await readCatalog()).markOfAll).toBeDefined();
+  });
+
+  test('rejects an invalid row of older code unless onInvalid takes it, and keeps the mark', async () => {
+    await openPlain(2).setMany(createUsers(1));
+    await changeCatalog({ markOfAll: { version: 1, unique: 'first' } });
+    await bucket.set((await listKeys('row:'))[0]!, '{"id":0}');
+    await expect(openPlain(2).prepare()).rejects.toMatchObject({ code: 'WRONG_TYPE' });
+    const onInvalid = vi.fn();
+    await bucket.table('users', User, { key: ['id'], version: 2, onInvalid }).prepare();
+    expect(onInvalid).toHaveBeenCalledTimes(1);
     expect((await readCatalog()).markOfAll).toBeDefined();
   });
 });

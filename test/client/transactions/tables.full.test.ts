@@ -68,6 +68,7 @@ describe.each(WAYS)('a table over %s', (way) => {
     expect(await users.index('byEmail').get('ada')).toBeUndefined();
     await users.set({ id: 1 });
     expect(await listKeys('table:users:index')).toEqual([
+      'table:users:index:byEmail:a#nbff0000000000000#',
       'table:users:index:byTeam:sa#n8000000000000000#nbff0000000000000#',
     ]);
     expect([await users.delete(1), await users.delete(1), await users.update(1, (user) => user)]).toEqual([
@@ -199,7 +200,7 @@ describe.each(WAYS)('a table over %s', (way) => {
     await users.update(1, (user) => ({ ...user, email: 'new' }));
     store.machine.nowMs += 2000;
     await users.set({ id: 2 });
-    expect(await listIds(users.index('byEmail').entries())).toEqual([]);
+    expect(await listIds(users.index('byEmail').entries({ from: [''] }))).toEqual([]);
     await users.set({ id: 2, email: 'new' });
     expect(await listIds(users.index('byEmail').entries())).toEqual([2]);
   });
@@ -246,6 +247,7 @@ describe.each(WAYS)('a table over %s', (way) => {
       key: ['id'],
       indexes: { byPlan: ['plan'] },
       upgrade: (stored) => ({ plan: 'free', ...stored }),
+      version: 2,
     });
     await users.set({ id: 1 });
     await next.prepare();
@@ -255,7 +257,7 @@ describe.each(WAYS)('a table over %s', (way) => {
       { plan: 'free' },
       { plan: 'paid', age: 30 },
     ]);
-    expect([await next.rewrite(), await next.rewrite()]).toEqual([1, 0]);
+    expect([await next.rewrite(), await next.rewrite()]).toEqual([0, 0]);
     expect(await listIds(next.index('byPlan').entries())).toEqual([1, 2]);
   });
 
@@ -269,9 +271,9 @@ describe.each(WAYS)('a table over %s', (way) => {
     // @ts-expect-error The key has one field.
     await expect(users.get([1, 2])).rejects.toThrow('[id]');
     // @ts-expect-error The key is a number.
-    expect(await users.get('1')).toBeUndefined();
+    await expect(users.get('1')).rejects.toThrow('text for the field id');
     // @ts-expect-error A team is text.
-    expect(await listIds(users.index('byTeam').entries({ prefix: [1] }))).toEqual([]);
+    await expect(users.index('byTeam').count({ prefix: [1] })).rejects.toThrow('a number for the field team');
     expectTypeOf(users.index('byTeam')).not.toHaveProperty('get');
     // @ts-expect-error An optional field cannot be the key.
     await expect(bucket.table('users', User, { key: ['email'] }).prepare()).rejects.toThrow('key [id]');

@@ -1,4 +1,4 @@
-/** An index is added to `QUOIN_ROWS` rows while code with and without its declaration writes. */
+/** An index is added to `QUOIN_ROWS` rows while older code writes. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { z } from 'zod';
@@ -9,10 +9,13 @@ import { cleanUp, newDirectory, quoin } from '../../support/processes/applicatio
 const ROWS = Number(process.env.QUOIN_ROWS ?? (IS_CAMPAIGN ? 1_000_000 : 500));
 const BATCH_ROWS = 100;
 const WRITE_PAUSE_MS = 20;
-/** A build lists a row, reads it and its entry, and commits both. Each batch also reads and checks the catalog. */
-const KEYS_PER_ROW = 5.1;
-/** At any size, `prepare` takes a lock, changes the catalog twice, and samples a batch of rows for stale ones. */
-const KEYS_PER_BUILD = 30 + BATCH_ROWS;
+/**
+ * A build lists a row, reads it and its entry, and commits both. Each batch also reads and checks the catalog. Then `prepare` lists
+ * the rows once more, to find what clients of 0.9 have left.
+ */
+const KEYS_PER_ROW = 6.1;
+/** At any size, `prepare` takes a lock, and changes the catalog twice. */
+const KEYS_PER_BUILD = 30;
 /** A write conflicts with one batch at most, which is then repeated in halves. */
 const KEYS_PER_CONFLICT = KEYS_PER_ROW * BATCH_ROWS;
 const User = z.object({ id: z.int(), email: z.string() });
@@ -62,6 +65,7 @@ test(`a unique index on ${ROWS} rows is complete, and takes a constant amount of
     for (const { id, email } of rows) emails.set(id, email);
   }
 
+  await expect(current.set({ id: 0, email: 'user1' })).rejects.toThrow('is not built');
   const work = countWork(builder);
   let isBuilt = false;
   let writes = 0;
@@ -81,7 +85,7 @@ test(`a unique index on ${ROWS} rows is complete, and takes a constant amount of
     .finally(() => {
       isBuilt = true;
     });
-  await Promise.all([building, write(old, 0), write(current, 1)]);
+  await Promise.all([building, write(old, 0), write(old, 1)]);
   expect(work.keys).toBeGreaterThan(ROWS);
   expect(work.conflicts).toBeLessThanOrEqual(writes);
   expect(work.keys).toBeLessThan(

@@ -64,7 +64,7 @@ export const TABLE_TOUR_MUTATIONS = aimAtTours(
       ],
       [
         'index-lists-null',
-        'An index has the rows whose field is null.',
+        'An index takes null for empty text.',
         () => changeIndexedValues((value) => value ?? ''),
       ],
       [
