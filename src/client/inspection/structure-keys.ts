@@ -13,7 +13,7 @@ export interface StructureKey {
 }
 
 const TABLE_KEY = /^table:([\w.-]{1,64}):(catalog|(?:row|index:[\w.-]{1,64}):(.+))$/s;
-const QUEUE_KEY = /^queue:([\w.-]{1,64}):(dead|delayed|ready|wake|job:.+)$/s;
+const QUEUE_KEY = /^queue:([\w.-]{1,64}):(dead|delayed|ready|refused|wake|job:.+)$/s;
 
 function formatTuple(encoded: string): string | undefined {
   try {
