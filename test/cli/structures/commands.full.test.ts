@@ -263,6 +263,7 @@ test('users see and retry only what they may', async () => {
   for (const user of [
     'reader +@read ~*',
     'desk +@read +@write ~table:tickets:* ~queue:mails:*',
+    'lister +scan ~*',
     'outsider +@read ~* bucket:other',
   ])
     expect(
@@ -274,7 +275,9 @@ test('users see and retry only what they may', async () => {
   expectFailure(await call('queue retry mails --all --user reader'), 1, 'NOT_PERMITTED');
   expect((await readJson('queue dead mails --user reader')).jobs).toHaveLength(3);
   expect(await readNames('table list --user desk')).toEqual(['tickets']);
-  expect((await call('queue list --user desk')).err).toContain('1 queue that this user may not read');
+  expect(await readNames('queue list --user desk')).toEqual(['mails']);
+  expect((await call('queue list --user desk')).err).toBe('');
+  expect((await call('queue list --user lister')).err).toContain('2 queues that this user may not read');
   expect(await readIds('--index byStatus --limit 1 --user desk')).toEqual([3]);
   expect((await call('queue retry mails a/b:c --user desk')).out).toBe('Retried 1 job.\n');
   for (const line of [
