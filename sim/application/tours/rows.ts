@@ -78,13 +78,14 @@ async function storeRows(tour: Tour): Promise<void> {
 async function convertRows(tour: Tour): Promise<void> {
   const toCents = createSchema<Product>((row) => ({ ...row, price: row.price! * 100 }));
   const products = declareProducts(tour, toCents);
-  await products.set({ id: 1, price: 2 });
-  tour.expect('the warnings of the first write', tour.warnings.length, 1);
-  await products.update(1, { code: 'a' });
+  const plain = createSchema<Product>((row) => row);
+  await declareProducts(tour, plain).set({ id: 1, price: 2 });
+  for (const write of [() => products.set({ id: 1, price: 3 }), () => products.update(1, (row) => row)])
+    tour.expect('a write that may be converted twice', await catchCode(write()), 'WRONG_ARGUMENTS');
+  await products.update(1, { code: 'a', price: 3 });
   const [stored] = await collectValues(tour.bucket.entries({ prefix: `table:${tour.name}:row:` }));
-  tour.expect('the stored input', JSON.parse(String(stored)), { id: 1, price: 2, code: 'a' });
-  tour.expect('the output', (await products.get(1))?.price, 200);
-  tour.expect('the warnings of both writes', tour.warnings.length, 1);
+  tour.expect('the stored input', JSON.parse(String(stored)), { id: 1, price: 3, code: 'a' });
+  tour.expect('the output', (await products.get(1))?.price, 300);
 }
 
 async function expireRows(tour: Tour): Promise<void> {

@@ -134,7 +134,10 @@ async function failMigration(tour: Tour, items: Items): Promise<void> {
   const lossy = tour.bucket.table(tour.name, ITEM, { key: KEY, unique, upgrade, version: 2 });
   const { changed, duplicates, lostFields } = await lossy.prepare({ dryRun: true });
   tour.expect('the preview', [changed, duplicates, lostFields.map(({ field }) => field)], [1, 2, ['size']]);
+  const meant = tour.bucket.table(tour.name, ITEM, { key: KEY, upgrade, dropped: ['size'], version: 2 });
+  tour.expect('the losses beside a dropped field', (await meant.prepare({ dryRun: true })).lostFields, []);
   tour.expect('the keys after a dry run', await tour.listVersions(prefix), before);
+  tour.expect('a migration that loses a field', await catchCode(lossy.prepare()), 'CONDITION_FAILED');
   const next = tour.bucket.table(tour.name, ITEM, { key: KEY, unique, version: 2 });
   tour.expect('the build', (await catchError(next.prepare()))?.duplicate?.index, 'byShelf');
   tour.expect('a read of the new code', await catchCode(next.index('byId').get(2)), 'NOT_SUPPORTED');
@@ -152,7 +155,7 @@ async function changeDeclaration(tour: Tour): Promise<void> {
   const plain = bucket.table(name, ITEM, { key: KEY });
   await plain.set({ shelf: 'c', id: 5, code: 'w' });
   const strict = createSchema<Item>((item) => (item.code === 'w' ? undefined : item));
-  const next = bucket.table(name, strict, { key: KEY, upgrade, version: 2 });
+  const next = bucket.table(name, strict, { key: KEY, upgrade, dropped: ['size'], version: 2 });
   tour.expect('a migration of an invalid row', await catchCode(next.prepare()), 'WRONG_TYPE');
   await plain.update(['c', 5], { code: 'v' });
   await next.prepare();
@@ -199,7 +202,7 @@ async function prepareIndex(tour: Tour): Promise<void> {
   const error = await catchError(items.insert({ shelf: 'c', id: 5, code: 'x' }));
   tour.expect('a duplicate without a version', error?.duplicate?.index, 'byCode');
   const upgrade = (stored: unknown) => ({ ...(stored as object), size: { width: 1 } });
-  const declare = () => bucket.table(name, ITEM, { key: KEY, upgrade, version: 2 });
+  const declare = () => bucket.table(name, ITEM, { key: KEY, upgrade, dropped: ['size'], version: 2 });
   await declare().prepare();
   const prepared = await tour.recordCommands(() => declare().prepare());
   tour.expect('the writes of a second prepare', prepared.filter(isWrite), []);

@@ -81,8 +81,6 @@ async function removeIndex(table: TableParts, name: string, held: ChangeOptions)
 /** `added` receives the indexes that are of no use if the migration fails. */
 async function migrateTable(table: TableParts, held: ChangeOptions, added: Set<string>): Promise<void> {
   const { layout } = table;
-  if (layout.needsRewrite(layout.parseCatalog(await readStoredCatalog(table, held.signal))))
-    await checkMigration(table, held.signal);
   const catalog = await changeCatalog(table, held, (latest) =>
     layout.needsRewrite(latest) && !layout.isOutdated(latest) ? { targetVersion: layout.version } : {},
   );
@@ -118,6 +116,10 @@ function endTarget({ layout }: TableParts, { targetVersion }: TableCatalog): Par
 
 /** An unfinished unique index would reject writes of the code that goes on running. */
 async function migrateOrUndo(table: TableParts, held: ChangeOptions): Promise<void> {
+  const { layout } = table;
+  // The check writes nothing, so its rejection leaves nothing to undo.
+  if (layout.needsRewrite(layout.parseCatalog(await readStoredCatalog(table, held.signal))))
+    await checkMigration(table, held.signal);
   const added = new Set<string>();
   try {
     await migrateTable(table, held, added);

@@ -17,8 +17,7 @@ const Guest = Id.extend({ mobile: z.string().optional(), home: z.object({ city: 
 const openRaw = () => bucket.table('guests', Id.loose(), { key });
 const openNext = (upgrade: Upgrade, dropped?: string[]) =>
   bucket.table('guests', Guest, { key, upgrade, dropped, version: 2 });
-const listKeys = async () =>
-  (await collect(bucket.entries({ prefix: 'table:' }))).map(({ key, value }) => `${key} ${String(value)}`);
+const listKeys = () => collect(bucket.entries({ prefix: 'table:' }));
 const catchError = (call: Promise<unknown>) =>
   call.then(
     () => expect.fail('the call has succeeded'),

@@ -149,8 +149,8 @@ export const TABLE_TOUR_MUTATIONS = aimAtTours(
       ],
       [
         'conversion-goes-unnoticed',
-        'A schema that converts its own output causes no warning.',
-        () => patchHidden(JsonFormat.prototype, 'tryParse', () => Promise.resolve(undefined)),
+        'A schema that converts its own output may write a row.',
+        () => patchHidden(JsonFormat.prototype, 'rejectConversion', () => []),
       ],
     ],
     'row expiries': [
