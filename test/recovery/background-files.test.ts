@@ -49,6 +49,17 @@ describe('a spool', () => {
     return { spool, endSync, onFailure };
   }
 
+  test('is not synced by a sync that began before its records were replaced', () => {
+    const { spool, endSync } = beginSync();
+    spool.rewind(0);
+    spool.append(Buffer.from('other'));
+    for (const path of PATHS) endSync(path);
+    expect(spool.isSynced).toBe(false);
+    spool.sync();
+    endSync(PATHS[0]!);
+    expect(spool.isSynced).toBe(true);
+  });
+
   test.each(PATHS)('is synced only after the sync of %s', (last) => {
     const { spool, endSync } = beginSync();
     for (const path of PATHS) if (path !== last) endSync(path);

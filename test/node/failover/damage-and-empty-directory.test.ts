@@ -2,6 +2,7 @@
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { patchHidden } from '../../../sim/patch.js';
+import { LIMITS } from '../../../src/base/limits.js';
 import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
@@ -15,6 +16,10 @@ const OPTIONS: StartOptions = {
 };
 const KEY = Buffer.from('{a}1');
 const SLOT = computeSlot(KEY);
+/** These keys precede the damaged one, so a transfer of the slot breaks off after some parts. */
+const EARLIER_KEYS = Array.from({ length: 1000 }, (_, number) => Buffer.from(`{a}earlier${number}`))
+  .filter((key) => computeKeyHash(key) < computeKeyHash(KEY))
+  .slice(0, 6);
 
 beforeEach(() => changeLimits({ retainedLogEntries: 0 }));
 
@@ -30,7 +35,7 @@ function damageRecord({ machine }: DataReplica, { keepsKey = false } = {}): void
   }
 }
 
-async function startCluster() {
+async function startCluster(parts: 'one part' | 'several parts' = 'one part') {
   const replicas = new Map<string, DataReplica>();
   onTestFinished(
     patchHidden(DataReplica.prototype, 'tick', (replica, args, next) => {
@@ -41,6 +46,11 @@ async function startCluster() {
   );
   const world = new NodeWorld('damage and an empty directory', 3);
   const nodes = await world.startAll(OPTIONS);
+  if (parts === 'several parts') {
+    expect(EARLIER_KEYS).toHaveLength(6);
+    for (const key of EARLIER_KEYS)
+      await world.run(nodes[0]!, ['SET', key, Buffer.alloc(LIMITS.maxFrameBytes / 4)]);
+  }
   // No log can restore the result of `APPEND`.
   for (const command of ['SET', 'APPEND']) await world.run(nodes[0]!, [command, KEY, 'v']);
   const passCheckpoints = async (): Promise<void> => {
@@ -104,9 +114,13 @@ async function readAfterRepair({ world, leader }: Cluster): Promise<unknown> {
   return await world.run(leader, ['GET', KEY]);
 }
 
-describe.each(Object.entries(FAULTS))('of the other members, %s', (_, strike) => {
+const CASES = Object.entries(FAULTS).flatMap(([name, strike]) =>
+  (['one part', 'several parts'] as const).map((parts) => [name, parts, strike] as const),
+);
+
+describe.each(CASES)('of the other members, %s, and the slot has %s', (_, parts, strike) => {
   test('the node waits, and its own directory repairs them', async () => {
-    const cluster = await startCluster();
+    const cluster = await startCluster(parts);
     const { world, third } = cluster;
     await strike(cluster);
     const directory = await startEmpty(cluster);
@@ -117,13 +131,31 @@ describe.each(Object.entries(FAULTS))('of the other members, %s', (_, strike) =>
   });
 
   test('after the admission the slot serves, and the record counts as lost', async () => {
-    const cluster = await startCluster();
+    const cluster = await startCluster(parts);
     await strike(cluster);
     await startEmpty(cluster);
     await admit(cluster);
     expect(JSON.stringify(await readAfterRepair(cluster))).toContain('is damaged on every replica');
+    expect(cluster.world.nodes.get(cluster.third)!.status.listSetAsideFiles()).toEqual([]);
   });
 });
+
+test.each(['one part', 'several parts'] as const)(
+  'a member that needs a snapshot of a slot of %s, which is damaged on all others, sets its copy aside and serves',
+  async (parts) => {
+    const cluster = await startCluster(parts);
+    const { world, leader, leading, follower, third, getReplica, passCheckpoints } = cluster;
+    world.ended(third);
+    for (const replica of [leading, getReplica(follower)])
+      replica.keptLog.compactableIndex = () => Number.POSITIVE_INFINITY;
+    for (let count = 0; count < 30; count++) await world.run(leader, ['APPEND', KEY, 'v']);
+    await passCheckpoints();
+    for (const replica of [leading, getReplica(follower)]) damageRecord(replica, { keepsKey: true });
+    const { status } = await world.start(third, OPTIONS);
+    await world.until('it has set its copy aside', () => status.listSetAsideFiles().length > 0, 5000);
+    expect(JSON.stringify(await readAfterRepair(cluster))).toContain('is damaged on every replica');
+  },
+);
 
 test('after the admission the leader asks a member again that has been repaired during the salvage', async () => {
   const cluster = await startCluster();

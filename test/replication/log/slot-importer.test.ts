@@ -1,9 +1,11 @@
 /** The import of a slot on a node whose replica of the source group is created at different moments. */
 import { expect, test, vi } from 'vitest';
+import { ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { SlotImporter } from '../../../src/replication/log/migration/slot-importer.js';
 import type { LocalSourceReplica } from '../../../src/replication/log/migration/types.js';
 import type { SlotReplica } from '../../../src/replication/log/transfer/slot-replica.js';
+import { CONTENT } from '../../../src/replication/log/transfer/slot-transfer-codec.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
 import { LocalSlots } from '../../../src/store/slots/local-slots.js';
 import { TestEngines } from '../../support/fakes/reference-engine.js';
@@ -19,10 +21,12 @@ const ORDER = {
 function createNode(draws: number[] = []) {
   const shared = { engines: new TestEngines(), localSlots: new LocalSlots() };
   const sendMessage = vi.fn();
+  const clock = { nowMs: 0 };
   let source: LocalSourceReplica | undefined;
   const host = {
-    env: { clock: { monotonicMs: () => 0 }, random: { integer: () => draws.shift() ?? 0 } },
-    peers: { connected: () => true },
+    level: { inUse: 0 },
+    env: { clock: { monotonicMs: () => clock.nowMs }, random: { integer: () => draws.shift() ?? 0 } },
+    peers: { connected: () => true, beginMessage: () => undefined },
     driver: { schedule: () => {} },
     checkpointer: { request: () => {} },
     slots: {
@@ -37,6 +41,8 @@ function createNode(draws: number[] = []) {
   return {
     // The importer uses only this small part of a replica and its host.
     importer: new SlotImporter(replica as SlotReplica<typeof machine>),
+    clock,
+    machine,
     countRequests: () => sendMessage.mock.calls.filter(([, , kind]) => kind === MESSAGE.slotRequest).length,
     createSource: () => {
       const machine = createStateMachine({ group: SOURCE, slots: [{ first: SLOT, last: SLOT }], ...shared });
@@ -68,4 +74,33 @@ test('a transfer whose random id collides with an open one starts in the next ti
   expect(countRequests()).toBe(1);
   importer.tick(20);
   expect(countRequests()).toBe(2);
+});
+
+/** Returns the last chunk of transfer 1, which ends after an early part of the slot. */
+function encodeBrokenChunk(): Buffer {
+  const writer = new ByteWriter();
+  // These are the transfer, the number, the mark of the last chunk, the index, the term and the count of buckets.
+  for (const field of [1, 0, 1, 0, 0, 0]) writer.u8(field);
+  writer.u32(1);
+  writer.u16(SLOT);
+  writer.u8(CONTENT.part);
+  writer.u32(0);
+  return writer.take();
+}
+
+test('the parts of a member that keeps breaking off are no progress for a log that waits', () => {
+  const { importer, clock, machine } = createNode();
+  machine.transfers.installSlotPart = () => {};
+  const slotImport: unknown = {
+    slots: [{ slot: SLOT, move: 5 }],
+    freeze: { from: SOURCE, index: 9, term: 1 },
+  };
+  // The importer reads only these fields of the entry.
+  expect(importer.awaitImport(slotImport as Parameters<SlotImporter['awaitImport']>[0])).toBe(true);
+  for (clock.nowMs = 1000; clock.nowMs <= 5000; clock.nowMs += 1000) {
+    importer.tick(clock.nowMs);
+    importer.onChunk('n2', encodeBrokenChunk());
+    importer.tick(clock.nowMs);
+  }
+  expect(importer.awaitedDataAtMs).toBe(2000);
 });

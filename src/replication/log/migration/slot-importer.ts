@@ -51,6 +51,9 @@ const SILENCE_MS = 4000;
 /** How long slots are collected so that one checkpoint makes them all durable. */
 const BATCH_DELAY_MS = 200;
 
+/** A member may repair the damaged record at which it has broken off, so the parts of its next attempt still count as progress. */
+const MAX_BROKEN_TRANSFERS = 2;
+
 const NO_CHANGE = { version: 0, timeMs: 0 };
 
 interface IncomingSlot extends MigratingSlot {
@@ -64,6 +67,8 @@ interface IncomingSlot extends MigratingSlot {
   nextRequestMs: number;
   /** The members of the source that have said that they do not have the slot. */
   goneAt: readonly NodeId[];
+  /** How often each member has ended a transfer without the end of the slot. */
+  readonly brokenTransfers: Map<NodeId, number>;
 }
 
 interface ImportTransfer {
@@ -86,7 +91,7 @@ export class SlotImporter implements SlotTarget {
   #openCount = 0;
   /** The slots for which the log waits (`import-wait.ts`). */
   #awaited: ReadonlySet<number> = new Set();
-  /** When the last part of an awaited slot came. */
+  /** When the latest part of an awaited slot came, from a member that does not keep breaking off. */
   awaitedDataAtMs = 0;
   #leader: NodeId | undefined;
   #isWriting = false;
@@ -147,6 +152,7 @@ export class SlotImporter implements SlotTarget {
         nextMemberIndex: slot,
         nextRequestMs: 0,
         goneAt: [],
+        brokenTransfers: new Map<NodeId, number>(),
       };
       this.#incoming.set(slot, { slot, move, freeze, ...begun });
     } else if (freeze.index > 0) {
@@ -272,6 +278,8 @@ export class SlotImporter implements SlotTarget {
     const receiver = incoming.transfer?.receiver;
     if (receiver !== undefined) {
       receiver.tick(nowMs);
+      const { brokenTransfers } = incoming;
+      if (receiver.isOver) brokenTransfers.set(receiver.from, (brokenTransfers.get(receiver.from) ?? 0) + 1);
       if (receiver.isOver || nowMs - receiver.lastHeardMs >= SILENCE_MS) {
         this.#endTransfer(incoming);
         incoming.nextRequestMs = nowMs + RETRY_MS;
@@ -431,8 +439,10 @@ export class SlotImporter implements SlotTarget {
 
   installPart(slot: number, part: Buffer): void {
     const { machine } = this.#replica;
-    if (this.#findReceiving(slot) === undefined) return;
-    if (this.#awaited.has(slot)) this.awaitedDataAtMs = this.#nowMs;
+    const incoming = this.#findReceiving(slot);
+    if (incoming?.transfer === undefined) return;
+    const brokenCount = incoming.brokenTransfers.get(incoming.transfer.receiver.from) ?? 0;
+    if (this.#awaited.has(slot) && brokenCount < MAX_BROKEN_TRANSFERS) this.awaitedDataAtMs = this.#nowMs;
     if (machine.incomingSlots.has(slot)) machine.transfers.installSlotPart(slot, new ByteReader(part));
   }
 

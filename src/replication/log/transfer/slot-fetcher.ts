@@ -17,6 +17,7 @@
  * - a member with missing slots keeps its log (`Replica.checkpointed`): otherwise members that are behind would need a snapshot
  *   from it, and lose these slots, which perhaps only they still have. For the same reason it sends no state to new members,
  *   because old members leave after they join;
+ * - only a complete slot is progress. A member that breaks off in every slot counts as one that has none of them;
  * - a slot counts as repaired when a checkpoint has made it durable. After a restart before that it is missing again;
  * - only slots that were damaged on this node count as repaired, because the count tells operators to replace the disk.
  */
@@ -260,7 +261,7 @@ export class SlotFetcher implements SlotTarget {
       this.#timeoutMs = Math.min(2 * this.#timeoutMs, LONGEST_TIMEOUT_MS);
     } else if (transfer !== undefined && this.staging.lacksSpace) this.#waitForSpace(transfer, nowMs);
     if (this.#transfer !== undefined) return;
-    this.staging.dropIncomplete();
+    (this.#snapshot ?? this.staging).dropIncomplete();
     if (this.#erased.isWaiting) return;
     if (!this.staging.isInstalling && this.#wantedCount > 0 && nowMs >= this.#nextRequestMs)
       this.#requestSlots();
@@ -280,17 +281,17 @@ export class SlotFetcher implements SlotTarget {
     return !this.#replica.host.peers.connected(from) || nowMs - lastHeardMs >= timeoutMs;
   }
 
-  #ended({ from, received, hasSentSalvage }: SlotReceiver, nowMs: number): void {
+  #ended({ from, hasCompletedSlot, hasSentSalvage }: SlotReceiver, nowMs: number): void {
     this.#requests.take(this.#transferId);
     this.#timeoutMs = FIRST_TIMEOUT_MS;
     this.#nextRequestMs = nowMs;
-    if (received.size > 0) {
+    if (hasCompletedSlot) {
       this.#rejections = 0;
       this.#refusedBy.delete(from);
       // The member may have more of the slots.
       this.#nextMemberIndex = Math.max(0, this.#nextMemberIndex - 1);
     }
-    if (received.size > 0 || hasSentSalvage) return;
+    if (hasCompletedSlot || hasSentSalvage) return;
     this.#rejections++;
     this.#refusedBy.add(from);
     this.#makeDurable();

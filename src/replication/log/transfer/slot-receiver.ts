@@ -25,7 +25,8 @@ export interface SlotTarget {
   mayInstall(chunk: SlotChunk): boolean;
   /** Called before a chunk is installed. Returns false if the sender's log has diverged from this one. */
   beforeInstall(chunk: SlotChunk): boolean;
-  installPart(slot: number, part: Buffer): void;
+  /** A sender that meets a damaged record leaves out the rest of the slot, so the last part may never come. */
+  installPart(slot: number, part: Buffer, isLast: boolean): void;
   /** Called after the last part. The slot is as of entry `reflects`. */
   onSlotInstalled(slot: number, reflects: number, history: Buffer): void;
   slotLeft(slot: number): void;
@@ -50,8 +51,8 @@ export class SlotReceiver {
   lastHeardMs: number;
   readonly begunAtMs: number;
   lastInstalledMs: number;
-  /** Slots of which the sender has sent content. */
-  readonly received = new Set<number>();
+  /** Whether the sender has sent a slot to its end, or said that one has left. Earlier parts are no progress. */
+  hasCompletedSlot = false;
   hasSentSalvage = false;
   /** Whether only recent changes of the slot are left to transfer. */
   hasNearlyAll = false;
@@ -127,15 +128,15 @@ export class SlotReceiver {
   }
 
   #installSlot(slot: number, content: number, reader: ByteReader): void {
-    this.received.add(slot);
+    const isLast = content !== CONTENT.part && content !== CONTENT.nearlyAll;
+    this.hasCompletedSlot ||= isLast;
     if (content === CONTENT.left) {
       this.#target.slotLeft(slot);
       return;
     }
-    if (content !== CONTENT.same) this.#target.installPart(slot, reader.raw(reader.u32()));
+    if (content !== CONTENT.same) this.#target.installPart(slot, reader.raw(reader.u32()), isLast);
     this.hasNearlyAll = content !== CONTENT.part;
-    if (content === CONTENT.same || content === CONTENT.lastPart)
-      this.#target.onSlotInstalled(slot, reader.varint(), reader.bytes());
+    if (isLast) this.#target.onSlotInstalled(slot, reader.varint(), reader.bytes());
   }
 
   /** Sends an acknowledgement. For backpressure, it does not advance while the local disk is behind. */

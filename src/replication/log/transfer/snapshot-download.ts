@@ -103,6 +103,8 @@ export class SnapshotDownload {
       wanted,
       mayStore: () => this.#spool?.isBehind !== true,
       store: (changes) => this.#store(changes),
+      keepsState,
+      beginSlot: (slot) => this.#beginSlot(slot),
     });
     this.#lastCopy = new LastCopy({
       state: target.replaced,
@@ -131,6 +133,17 @@ export class SnapshotDownload {
       this.#append(encode(SLOT_CHANGES, needed));
     } else for (const change of changes) installSlotChange(this.#target.machine, change);
     this.#options.wake();
+  }
+
+  #beginSlot(slot: number): () => void {
+    const spool = this.#spool;
+    if (spool === undefined || !this.#options.keepsState)
+      return () => this.#target.machine.transfers.clearSlot(slot);
+    const { sizeBytes } = spool;
+    return () => {
+      spool.rewind(sizeBytes);
+      this.#options.wake();
+    };
   }
 
   #keepsFrozen(slot: number): boolean {
@@ -178,6 +191,10 @@ export class SnapshotDownload {
   }
 
   #advanceSpool(spool: Spool, nowMs: number): void {
+    if (spool.trimStep()) {
+      this.#options.wake();
+      return;
+    }
     if (this.#entries === undefined) {
       if (!this.#target.fetcher.hasFetchedSnapshot || this.awaitedMembers.length > 0) return;
       this.#entries = this.#beginEntries(spool);
@@ -191,11 +208,12 @@ export class SnapshotDownload {
     }
   }
 
-  #beginEntries({ sizeBytes }: Spool): EntryFetch {
+  #beginEntries(spool: Spool): EntryFetch {
     const { fetcher, host, logNumber, revocable } = this.#target;
     const { from, snapshot } = this.#options;
     fetcher.fetchSnapshot(undefined);
-    this.#entriesPosition = sizeBytes;
+    this.#slots.dropIncomplete();
+    this.#entriesPosition = spool.sizeBytes;
     if (revocable === undefined) return NO_ENTRIES;
     const span = { first: snapshot.baseIndex + 1, last: this.#lastIndex, term: snapshot.baseTerm };
     return revocable.fetchEntries(span, host.env.clock, (request) => {
@@ -255,6 +273,7 @@ export class SnapshotDownload {
     invariant(this.progress !== undefined, 'a state is given up only for a snapshot that is ready');
     const { machine, fetcher } = this.#target;
     fetcher.fetchSnapshot(undefined);
+    this.#slots.dropIncomplete();
     this.#lastCopy.finish();
     if (this.#options.keepsState) this.#options.replaceState(this.#options.snapshot.metadata);
     declareLacked(machine, [...this.#slots.wanted.keys()]);

@@ -21,6 +21,9 @@ const MAX_UNSYNCED_BYTES = 4 * SYNC_BYTES;
 /** One loop iteration reads about this much of a spool. */
 const STEP_BYTES = 512 * 1024;
 
+/** One loop iteration frees this much, because truncating a large file at once blocks for long. */
+const TRIM_BYTES = 8 * 1024 * 1024;
+
 export interface SpoolOptions {
   readonly disk: Disk;
   readonly directory: string;
@@ -37,7 +40,10 @@ export class Spool {
   #file: DiskFile | undefined;
   #sizeBytes = 0;
   #syncedBytes = 0;
-  #isSyncing = false;
+  /** Where the file ends, if it has discarded records beyond `sizeBytes`. */
+  #discardedEndBytes = 0;
+  /** What the running sync covers, or undefined if none runs. */
+  #syncingBytes: number | undefined;
   #unsyncedDirectories = 0;
   #failure: Error | undefined;
 
@@ -95,17 +101,35 @@ export class Spool {
     this.#syncIfDue();
   }
 
+  /** Discards the records from this position on. `trimStep` frees their space. */
+  rewind(position: number): void {
+    invariant(position <= this.#sizeBytes, 'a spool is rewound to a position that it has had');
+    this.#discardedEndBytes = Math.max(this.#discardedEndBytes, this.#sizeBytes);
+    this.#sizeBytes = position;
+    this.#syncedBytes = Math.min(this.#syncedBytes, position);
+    if (this.#syncingBytes !== undefined) this.#syncingBytes = Math.min(this.#syncingBytes, position);
+  }
+
+  /** Frees some of the space of discarded records. Returns false if there was none. */
+  trimStep(): boolean {
+    if (this.#discardedEndBytes <= this.#sizeBytes) return false;
+    this.#discardedEndBytes = Math.max(this.#sizeBytes, this.#discardedEndBytes - TRIM_BYTES);
+    this.#attempt(() => this.#openFile.truncate(this.#discardedEndBytes));
+    return true;
+  }
+
   #syncIfDue(): void {
     if (this.#sizeBytes - this.#syncedBytes >= SYNC_BYTES) this.sync();
   }
 
   /** Starts a sync in the background, unless one is running. */
   sync(): void {
-    if (this.#isSyncing || this.#syncedBytes === this.#sizeBytes || this.#failure !== undefined) return;
-    const sizeBytes = this.#sizeBytes;
-    this.#isSyncing = true;
+    if (this.#syncingBytes !== undefined || this.#failure !== undefined) return;
+    if (this.#syncedBytes === this.#sizeBytes) return;
+    this.#syncingBytes = this.#sizeBytes;
     this.#openFile.sync((error) => {
-      this.#isSyncing = false;
+      const sizeBytes = this.#syncingBytes!;
+      this.#syncingBytes = undefined;
       if (this.#file === undefined) return;
       if (error === undefined) this.#syncedBytes = sizeBytes;
       else this.#fail(error);
