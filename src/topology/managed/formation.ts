@@ -9,6 +9,8 @@
  *   `founding-votes.ts` explains why this also holds for a majority that begins without the others;
  * - with `cluster.founding: all`, a node neither proposes nor votes before it has heard all first nodes without a map. So nodes
  *   that have lost their disks form no second cluster while one first node keeps its data;
+ * - a node that has seen a map with its id and another incarnation takes no part in a founding until it restarts. It does not
+ *   vote, its hellos do not name it as a first node, and it ignores a first map that others have computed from its earlier hellos;
  * - a node whose own address is not in `cluster.join` joins an existing cluster, and never forms one itself;
  * - a node whose incarnation differs from the map takes no part until the cluster has recorded the new one: it has lost its
  *   promises, and all nodes must know (see `renew-node` in `cluster/map-change.ts`).
@@ -63,6 +65,8 @@ export class Formation {
   readonly #heard = new Map<string, NodeDescription>();
   #done = false;
   #lostDisk = false;
+  /** The ids of the clusters that have known this node with another data directory. */
+  readonly #formerClusters = new Set<string>();
   /** Nodes that respond but are not in a cluster either, by address, with the reason why they wait. */
   readonly #waiting = new Map<string, string>();
   #joinsOthers: boolean;
@@ -97,8 +101,10 @@ export class Formation {
     return !this.#joinsOthers && !this.#lostDisk;
   }
 
+  /** The list for this node's hellos. Others count the node as a founder only if that has its own address. */
   get join(): readonly string[] {
-    return this.#join;
+    if (this.#done || this.#formerClusters.size === 0) return this.#join;
+    return this.#join.filter((address) => address !== this.#host.self.grpc);
   }
 
   /**
@@ -231,7 +237,12 @@ export class Formation {
     if (!this.#join.includes(node.grpc)) return false;
     // The sender forms no cluster, so its list may differ. This node may have lost its disk while that one joins their cluster.
     if (!isFirst) {
-      this.#waiting.set(node.grpc, 'it joins a cluster, because its own address is not in its cluster.join');
+      this.#waiting.set(
+        node.grpc,
+        'it waits for an existing cluster, because its own address is not in its cluster.join, or a member has called it since it started',
+      );
+      this.#heard.delete(node.grpc);
+      this.#withoutVote.delete(node.grpc);
       return false;
     }
     if (hello.join.join(',') !== this.#join.join(',')) {
@@ -252,6 +263,7 @@ export class Formation {
       );
       return false;
     }
+    if (this.#lostDisk) return true;
     // Restart the timeout: while nodes keep arriving, the rest are probably starting too.
     if (!this.#heard.has(node.grpc)) this.#proposeAtMs = undefined;
     this.#heard.set(node.grpc, node);
@@ -271,9 +283,16 @@ export class Formation {
       if (error.code === 'LOG_TOO_NEW') this.#fail(error);
       return false;
     }
+    if (this.#isSecondCluster(map)) return false;
     this.#acceptMap(map, join);
     this.#noteMembers(map, node);
     return true;
+  }
+
+  /** Returns whether the map has this node as a founder, although the node waits for another cluster. */
+  #isSecondCluster({ clusterId, nodes }: ClusterMap): boolean {
+    const own = nodes.find(({ incarnation }) => incarnation === this.#host.self.incarnation);
+    return this.#lostDisk && own !== undefined && own.joined !== true && !this.#formerClusters.has(clusterId);
   }
 
   /** Records the members' addresses from the newest map. The sender's own address overrides the map's. */
@@ -297,7 +316,7 @@ export class Formation {
     const known = map.nodes.find((node) => node.id === self.id);
     if (known === undefined) {
       // This node's hello asks for admission; a later response has the map that includes it.
-      if (join.includes(self.grpc)) this.#joinsOthers = true;
+      if (join.includes(self.grpc) || this.#lostDisk) this.#joinsOthers = true;
       // After `quoin recover` the map no longer has the node whose disk was lost.
       this.#lostDisk = false;
       if (this.#joinsOthers) return;
@@ -310,6 +329,7 @@ export class Formation {
     } else if (known.incarnation !== self.incarnation) {
       // This node's hello asks for readmission; a later response has the map that records it.
       this.#lostDisk = true;
+      this.#formerClusters.add(map.clusterId);
     } else {
       this.#done = true;
       this.#host.onMap(map);

@@ -31,6 +31,7 @@ export interface StartOptions {
   readonly id?: string;
   readonly clusterName?: string;
   readonly join?: readonly string[];
+  readonly founding?: 'all' | 'majority';
   readonly replicas?: number;
   readonly placement?: PlacementName;
   readonly zone?: string;
@@ -166,6 +167,7 @@ export class NodeWorld {
           ...defaults.cluster,
           name: options.clusterName ?? 'test',
           join: options.join ?? this.machines.map((machine) => machine.address),
+          founding: options.founding ?? defaults.cluster.founding,
           replicas: options.replicas ?? 3,
           placement: options.placement ?? defaults.cluster.placement,
           replaceAfterMs: options.replaceAfterMs ?? 0,

@@ -260,6 +260,31 @@ describe('a cluster that has formed already', () => {
     expect(fixture.maps.map(({ epoch }) => epoch)).toEqual([2]);
   });
 
+  test('keeps a node that waits for it out of a cluster that others have formed from its earlier hello', () => {
+    const [waiting, second, third] = IDS.map(
+      (id) => new Fixture(id, { self: nodeOf(id, { incarnation: `fresh-${id}` }) }),
+    );
+    const earlier = waiting!.hello();
+    waiting!.formation.receive(formed().hello());
+    for (const hello of [earlier, third!.hello()]) second!.formation.receive(hello);
+    expect(second!.outcome).toBe('formed');
+    expect(waiting!.formation.receive(second!.hello())).toBe(false);
+    expect([waiting!.outcome, waiting!.formation.lostDisk]).toEqual(['waiting', true]);
+  });
+
+  test('admits a node that waited for it, after a recovery that has left that node out', () => {
+    const self = nodeOf('n1', { incarnation: 'fresh' });
+    const waiting = new Fixture('n1', { self });
+    waiting.formation.receive(formed().hello());
+    const survivor = new Fixture('n2', { join: [] });
+    waiting.formation.receive(survivor.hello());
+    expect([waiting.outcome, waiting.hello().join]).toEqual(['waiting', JOIN.slice(1)]);
+    const map = survivor.maps[0]!;
+    const admitted = encodeMap({ ...map, epoch: 2, nodes: [{ ...self, joined: true }, ...map.nodes] });
+    waiting.formation.receive(survivor.hello({ map: admitted.toString('utf8') }));
+    expect(waiting.outcome).toBe('formed');
+  });
+
   test('is not joined by a node that it does not have', () => {
     const fixture = new Fixture('n4', { join: [...JOIN, 'n4:9001'] });
     fixture.formation.receive(formed().hello());
