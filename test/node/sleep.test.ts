@@ -1,4 +1,4 @@
-/** Whole nodes whose machines sleep, so that only their wall clocks advance: a later start takes only its downtime from a lifetime. */
+/** Whole nodes whose machines sleep without counting it, so that only their wall clocks advance: a later start takes only its downtime from a lifetime. */
 import { describe, expect, test } from 'vitest';
 import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { defaultConfiguration } from '../../src/config/types.js';

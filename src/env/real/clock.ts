@@ -1,5 +1,6 @@
 /**
- * The machine's clock.
+ * The machine's clock. Its monotonic time includes the machine's sleeps on every system, so that TTLs run on, and a node takes a
+ * sleep for a pause of its process.
  *
  * Invariants: callbacks run in the order of registration, never inside the registering call; a timer never fires early and never
  * keeps the process alive. Departure from plain timers: `setTimeout` takes at most 2^31 - 1 ms (and fires at once beyond), so a
@@ -10,6 +11,7 @@ import { performance as realPerformance } from 'node:perf_hooks';
 import { RunningClock } from '../../base/running-clock.js';
 import type { Clock, Timer } from '../env.js';
 import { holdLoop } from './exit-guard.js';
+import { measureSleptMs } from './platform/sleep-time.js';
 
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
 
@@ -53,7 +55,8 @@ export class RealClock implements Clock {
   }
 
   monotonicMs(): number {
-    return realPerformance.now();
+    const awakeMs = realPerformance.now();
+    return awakeMs + measureSleptMs(awakeMs);
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {

@@ -1,7 +1,7 @@
 /**
  * Keeps the distance between the wall clock and cluster time in `clock.json`, while the wall clock is ahead. That follows a
- * sleep, during which cluster time stands still. Without the file the next start would jump to the wall clock, and take the
- * length of the sleep from every key that was written after it.
+ * step of the wall clock, or a suspension that the system does not count as a sleep, as of some virtual machines. Without the file
+ * the next start would jump to the wall clock, and take the distance from every key that was written after the step.
  *
  * A node with peers also keeps the time on which they have agreed. After a start with clocks that were set back, the nodes without
  * recent records would otherwise outvote those that have some, and these records would be ahead of cluster time by the whole step.

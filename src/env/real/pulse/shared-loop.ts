@@ -4,6 +4,7 @@ import { performance as realPerformance } from 'node:perf_hooks';
 import { isBunOrDeno } from '../../../base/runtime.js';
 import { MIN_PROGRESS_MS } from '../../pulse-sender.js';
 import type { ProcessTimes } from '../../starvation-meter.js';
+import { measureSleptMs } from '../platform/sleep-time.js';
 import { mayHaveProcessFiles } from '../platform/system.js';
 
 const DUE = 0;
@@ -32,12 +33,17 @@ export class SharedLoop {
     this.cells = cells;
   }
 
+  /** The common time minus this thread's clock. Only that clock counts sleeps, and only those since the thread started. */
+  get #offsetMs(): number {
+    return this.#originMs - measureSleptMs(realPerformance.now());
+  }
+
   planTick(dueMs: number): void {
-    Atomics.store(this.cells, DUE, toNanoseconds(this.#originMs + dueMs));
+    Atomics.store(this.cells, DUE, toNanoseconds(this.#offsetMs + dueMs));
   }
 
   readDueMs(): number {
-    return toMs(Atomics.load(this.cells, DUE)) - this.#originMs;
+    return toMs(Atomics.load(this.cells, DUE)) - this.#offsetMs;
   }
 
   addWork(durationMs: number): void {
