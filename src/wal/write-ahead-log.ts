@@ -677,8 +677,9 @@ function closedError(directory: string): QuoinError {
 
 function toLogFailure(cause: unknown, action: 'write' | 'sync', path: string): Error {
   if (!(cause instanceof Error)) return new QuoinError('DISK_FAILED', `cannot write ${path}`, { cause });
-  if (cause instanceof QuoinError && (cause.code === 'DISK_FULL' || action === 'write')) return cause;
+  if (cause instanceof QuoinError && action === 'write') return cause;
   if (action === 'write')
     return new QuoinError('DISK_FAILED', `cannot write ${path}: ${cause.message}`, { cause });
+  // This includes a full disk: the system may have dropped the unwritten pages, so free space alone makes no restart safe.
   return new QuoinError('SYNC_FAILED', `cannot make ${path} durable: ${cause.message}`, { cause });
 }

@@ -69,6 +69,14 @@ describe.each(['blocking', 'background'] as const)('A commit (%s)', (syncStrateg
     expect(harness.log.group(1).lastIndex()).toBe(3);
   });
 
+  it('fails with SYNC_FAILED when only the sync finds the disk full', () => {
+    const harness = new LogHarness({ syncStrategy });
+    harness.disk.failSyncs = true;
+    harness.disk.syncErrorCode = 'DISK_FULL';
+    harness.log.append(1, [entry(1, 1)]);
+    expect(harness.commit()).toMatchObject({ code: 'SYNC_FAILED' });
+  });
+
   it('fails with DISK_FULL on a full disk, and keeps failing once space is freed', () => {
     const harness = new LogHarness({ syncStrategy });
     harness.log.append(1, [entry(1, 1)]);

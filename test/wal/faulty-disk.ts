@@ -82,6 +82,8 @@ export class FaultyDisk implements Disk {
   #operationsLeft = Number.POSITIVE_INFINITY;
   /** The next syncs fail. */
   failSyncs = false;
+  /** The code of a file's failed sync. */
+  syncErrorCode: 'DISK_FAILED' | 'DISK_FULL' = 'DISK_FAILED';
   /** Writes that would make the disk hold more fail. */
   capacityBytes = Number.POSITIVE_INFINITY;
   /** Allows writes during a sync, for logs with deferred syncs. */
@@ -373,7 +375,8 @@ class FaultyFile implements DiskFile {
     this.#check();
     this.#disk.step();
     this.#disk.syncs++;
-    if (this.#disk.failSyncs) throw new QuoinError('DISK_FAILED', `${this.path}: input/output error`);
+    if (this.#disk.failSyncs)
+      throw new QuoinError(this.#disk.syncErrorCode, `${this.path}: input/output error`);
     this.#data.sync();
   }
 
@@ -386,7 +389,7 @@ class FaultyFile implements DiskFile {
       this.#syncing--;
       this.#disk.syncs++;
       if (this.#disk.failSyncs) {
-        callback(new QuoinError('DISK_FAILED', `${this.path}: input/output error`));
+        callback(new QuoinError(this.#disk.syncErrorCode, `${this.path}: input/output error`));
         return;
       }
       finish();
