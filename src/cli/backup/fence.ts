@@ -73,20 +73,25 @@ export class RestoreFence {
     return this.#enter(WRITING);
   }
 
-  /** Returns false if the nodes run a release that ignores the fence. */
-  async isEnforced(): Promise<boolean> {
-    if (await this.#rejectsProbe()) return true;
+  /** Returns false if the nodes run a release that ignores the fence, and undefined if this user may not find that out. */
+  async isEnforced(): Promise<boolean | undefined> {
+    const isRejected = await this.#rejectsProbe();
+    if (isRejected !== false) return isRejected;
     // A leader that was just elected has applied the fence once it answers this read.
     await this.check();
     return await this.#rejectsProbe();
   }
 
-  /** The probe is a worker's command that changes nothing. */
-  #rejectsProbe(): Promise<boolean> {
-    return this.#bucket.write('XACK', 'queue:probe:ready', 'probe', '0-0').then(
-      () => false,
-      () => true,
-    );
+  /** The probe is a worker's command that changes nothing. No other error than RESTORING says anything about the fence. */
+  async #rejectsProbe(): Promise<boolean | undefined> {
+    try {
+      await retryWhileSlow(() => this.#bucket.write('XACK', 'queue:probe:ready', 'probe', '0-0'));
+      return false;
+    } catch (error) {
+      if (error instanceof QuoinError && error.code === 'RESTORING') return true;
+      if (error instanceof QuoinError && error.code === 'NOT_PERMITTED') return undefined;
+      throw error;
+    }
   }
 
   /** Ends a complete restore. */

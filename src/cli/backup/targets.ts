@@ -310,7 +310,12 @@ export class RestoreTargets {
     // The probe passes at most two nodes, so it proves nothing during an update.
     const versions = new Set(asList(client.map.nodes).flatMap((node) => asObject(node).version ?? []));
     if (versions.size <= 1) {
-      if (await fence.isEnforced()) return;
+      const isEnforced = await fence.isEnforced();
+      if (isEnforced === undefined && this.#existing.has(name))
+        warn(
+          `this user may not run XACK, so the restore cannot check that the nodes hold back writers of tables and queues: keep the applications of bucket '${name}' stopped until it ends`,
+        );
+      if (isEnforced !== false) return;
       // After an update, a forgotten fence would stop the application, and let --abandon delete what that has written since.
       await fence.withdraw();
       this.#fences.delete(name);

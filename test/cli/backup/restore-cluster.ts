@@ -9,6 +9,7 @@ import type { SeededRandom } from '../../../sim/env/random.js';
 import { bucketJson } from '../../../src/api/http/routes/buckets.js';
 import type { JsonObject } from '../../../src/base/encoding/json-values.js';
 import { invariant, QuoinError } from '../../../src/base/errors.js';
+import { describeRestoring } from '../../../src/base/restore-mark.js';
 import { Commands } from '../../../src/cli/clients/resp-commands.js';
 import type { RespValue } from '../../../src/client/transport/resp-reader.js';
 import type { CommandArgv } from '../../../src/client/transport/resp-transport.js';
@@ -116,6 +117,8 @@ class ClusterCommands extends Commands {
 
   #run([name, ...words]: CommandArgv): Reply {
     const reply = this.#cluster.run(this.#bucket, String(name), ...words.map((word) => Buffer.from(word)));
+    if (reply instanceof ErrorReply && reply.text.endsWith(describeRestoring(this.#bucket)))
+      throw new QuoinError('RESTORING', reply.text);
     if (reply instanceof ErrorReply) throw new Error(`${String(name)}: ${reply.text}`);
     return reply;
   }
