@@ -142,10 +142,10 @@ function drawLongestLog(facts: TransferFacts): Followers {
 
 /** The length of a log does not show which member has the data that the leader lacks. */
 function drawAny({ followers, random }: TransferFacts): Followers {
-  return drawOne(
-    preferUpToDate(followers.filter(({ isActive, isLogReplica }) => isActive && !isLogReplica)),
-    random,
-  );
+  const withData = followers.filter(({ isActive, isLogReplica }) => isActive && !isLogReplica);
+  const voters = withData.filter(({ isVoter }) => isVoter);
+  // Raft refuses a learner. In Mencius no member counts as a voter while the voters change, but any of them can lead.
+  return drawOne(preferUpToDate(voters.length > 0 ? voters : withData), random);
 }
 
 /** A member that starves is the last resort of a leader that does not, since a slow leader is better than one that cannot serve. */

@@ -34,6 +34,8 @@ test.each<[leader: LeaderFacts, n2: Follower, n3: Follower, outcome: string]>([
   [{ isDiskHanging: true },                       {},                     { matchIndex: 10 },      'disk-hang: n3'],
   [{ isStateMissing: true },                      {},                     {},                      'state-missing: n3'],
   [{ isStateMissing: true },                      { isActive: false },    { isLogReplica: true },  'state-missing: waits'],
+  [{ isStateMissing: true },                      {},                     { isVoter: false },      'state-missing: n2'],
+  [{ areSlotsMissing: true },                     { isLagging: true },    { isVoter: false },      'slots-missing: n2'],
   [{ areSlotsMissing: true },                     {},                     { isLagging: true },     'slots-missing: n2'],
   [{ isDiskFull: true, preferred: 'n3' },         {},                     {},                      'disk-full: n2'],
   [{ isDiskFull: true },                          { isDiskFull: true },   { mayBeStopping: true }, 'stays'],
