@@ -239,6 +239,18 @@ test('the first copy to a mirror continues after an interruption', () => {
   expect(disk.read(`/mirror/${SEGMENT}`).equals(CONTENT)).toBe(true);
 });
 
+test.each(SIDES)('the %s gets its folder of the log back from the other directory', (side) => {
+  const other = DIRECTORIES[side === 'primary' ? 'mirror' : 'primary'];
+  const disk = writeFiles({
+    '/data/node.json': IDENTITY,
+    '/mirror/node.json': IDENTITY,
+    [`${other}/${SEGMENT}`]: CONTENT,
+  });
+  reconcile({ disk, logger: SILENT_LOGGER, directories: DIRECTORIES });
+  expect(disk.exists(`${DIRECTORIES[side]}/log`)).toBe(true);
+  expect(disk.read(`${DIRECTORIES[side]}/${SEGMENT}`).equals(CONTENT)).toBe(true);
+});
+
 const FAILURE = new QuoinError('DISK_FAILED', 'input/output error');
 const END = 'log.end';
 

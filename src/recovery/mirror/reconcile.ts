@@ -205,6 +205,7 @@ function mergeFiles(disk: Disk, directories: Readonly<Record<Side, string>>): Me
     repaired.push(target);
   }
   mergeEndNotes(disk, both);
+  for (const directory of both) if (!disk.exists(`${directory}/log`)) disk.makeDirectory(`${directory}/log`);
   const names = new Set(both.flatMap((directory) => disk.list(`${directory}/log`)));
   const oldest = both.map((directory) => disk.list(`${directory}/log`)[0] ?? '');
   for (const name of [...names].filter((one) => one.endsWith('.log')).sort()) {
