@@ -81,7 +81,7 @@ const PUBLIC_FILES = {
     replica-host) log/replica/writes/(log-buckets restore-fence) log/set-aside/types log/transfer/(log-exchange snapshot-records spool spool-directory)
     quorum/(eventual-buckets journal settings slot-reading statistics)`,
   topology: `
-    index names topology chord/(ring-history ring-view rival-directories) managed/(departure own-entry) static/(bucket-numbers shard-map shards)`,
+    index names replaced-directory topology chord/(ring-history ring-view rival-directories) managed/(departure own-entry) static/(bucket-numbers shard-map shards)`,
   config: 'buckets document index parse schema types units',
   recovery: `
     collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space

@@ -32,6 +32,7 @@ import type { LastEntry, NodeId, OtherLog } from '../../protocol/log-core.js';
 import type { MemberId } from '../../replication/log/leadership/member-ids.js';
 import { toGroupId } from '../../replication/log/log-protocol.js';
 import { isDirectoryReplaced } from '../../topology/chord/rival-directories.js';
+import { createReplacedDirectoryError } from '../../topology/replaced-directory.js';
 import type { Starts } from './starts.js';
 
 /** How long a node waits for peers that neither respond nor refuse the connection, in election timeouts. */
@@ -208,7 +209,8 @@ export class RollbackCheck {
       hold?.foreign.add(node.grpc);
       return undefined;
     }
-    const loss = this.#renewedSince(hello) ?? (observations && this.#loss(observations));
+    if (this.#isReplaced(hello)) return createReplacedDirectoryError(this.#options.directory, node.id);
+    const loss = observations && this.#loss(observations);
     if (loss !== undefined) return new QuoinError('LOST_DISK', `${node.id} says: ${loss}`);
     if (observations !== undefined) this.#compare(node.id, observations);
     if (isParticipating && starts !== undefined && !isEphemeralId(node.id))
@@ -230,17 +232,13 @@ export class RollbackCheck {
     if (highestVersion > 0) eventual.observe(highestVersion);
   }
 
-  #renewedSince({ knownIncarnation, map }: Hello): string | undefined {
+  #isReplaced({ knownIncarnation, map }: Hello): boolean {
     const { self } = this.#options;
-    if (knownIncarnation === '' || knownIncarnation === self.incarnation || map === '') return undefined;
+    if (knownIncarnation === '' || knownIncarnation === self.incarnation || map === '') return false;
     const { current } = this.#options.known;
     const theirs = decodeMap(Buffer.from(map, 'utf8'));
     const isRing = current?.history !== undefined && theirs.history !== undefined;
-    const isReplaced = isRing
-      ? isDirectoryReplaced(current, theirs, self)
-      : theirs.epoch > (current?.epoch ?? 0);
-    if (!isReplaced) return undefined;
-    return `this node has come back with another data directory since it ran in ${this.#options.directory}`;
+    return isRing ? isDirectoryReplaced(current, theirs, self) : theirs.epoch > (current?.epoch ?? 0);
   }
 
   #loss({ incarnation, start, promises }: PeerHistory): string | undefined {

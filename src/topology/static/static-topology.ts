@@ -15,6 +15,7 @@ import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { EntryRejection, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { Renewals } from '../renewal/renewals.js';
+import { createReplacedDirectoryError } from '../replaced-directory.js';
 import { waitForStoredMap } from '../stored-map.js';
 import type {
   BucketAdministration,
@@ -163,12 +164,7 @@ export class StaticTopology implements Topology {
         ),
       );
     else if (next.nodes.some(({ id, incarnation }) => id === self.id && incarnation !== self.incarnation))
-      this.#host.onFailure(
-        new QuoinError(
-          'LOST_DISK',
-          `this node has come back with another data directory since it ran in ${this.#host.directory}`,
-        ),
-      );
+      this.#host.onFailure(createReplacedDirectoryError(this.#host.directory));
     else this.#host.onMap(next);
   }
 

@@ -121,6 +121,7 @@ describe('a state from before', () => {
     world.putBack(1, before);
     await world.start(1, OPTIONS);
     await expectLostDisk(world, 1, /come back with another data directory/);
+    expect(world.failures.get(1)).toMatchObject({ remedy: expect.stringContaining('Nothing is lost') });
   });
 });
 
