@@ -1,5 +1,5 @@
 /** `store.backup` writes the file that `quoin backup` would, and verifies its bytes on the way. Both protect the file that they replace. */
-import { createReadStream, statSync } from 'node:fs';
+import { createReadStream, existsSync, statSync } from 'node:fs';
 import { link, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { asError, QuoinError } from '../base/errors.js';
@@ -7,12 +7,37 @@ import { isElementsBucket } from '../base/key-mapping.js';
 import { unlessAborted } from '../client/signals.js';
 import { retryWhileBusyInBackground } from '../env/real/platform/busy-files.js';
 import { syncDirectory } from '../env/real/platform/sync-directory.js';
-import { type BackupChunk, type BackupRecord, readBackup } from '../services/backup/format.js';
+import {
+  type BackupChunk,
+  type BackupRecord,
+  readBackup,
+  type UnverifiedBucket,
+} from '../services/backup/format.js';
 import { followLinks, replaceFileWhenComplete, toFileError } from './replace-file.js';
 
 /** The largest copy and the latest one stay when another arrives. */
 const COPIES_PER_SIZE_CLASS = 3;
 const UNRELATED = "shares no record with the one that it replaces, which may be another store's and";
+const LACKS_RECORDS = 'lacks damaged records, so the one that it replaces';
+
+function listDamagedBuckets(unverified: readonly UnverifiedBucket[] = []): string[] {
+  return unverified.filter(({ reason }) => reason === 'damaged').map(({ name }) => name);
+}
+
+/** Throws if a written backup lacks records. Its file stays, because it has the newest copy of all others. */
+export function checkNoRecordsLacking(
+  file: string,
+  unverified: readonly UnverifiedBucket[],
+  warning?: string,
+): void {
+  const names = listDamagedBuckets(unverified).map((name) => `bucket '${name}'`);
+  if (names.length === 0) return;
+  const lacking = `${file} was written, but lacks the damaged records of ${names.join(' and ')}`;
+  throw new QuoinError('VALUE_DAMAGED', warning === undefined ? lacking : `${lacking}; ${warning}`, {
+    remedy:
+      'Keep the earlier backups, which may have these records. Back up again when the records are repaired, rewritten or deleted (docs/operate/damage.md).',
+  });
+}
 
 /** Returns whether a file that could not be read may be a backup all the same, as one of another user or of a later release. */
 function mayBeRestorable(error: unknown): boolean {
@@ -51,6 +76,13 @@ function chooseKeptPath(path: string): string {
   return earlier.sort((one, other) => one.size - other.size)[0]!.keptPath;
 }
 
+/** Returns a new name for the last backup before some damage. Only the operator knows when that is no longer needed. */
+function chooseWholePath(path: string): string {
+  let number = 1;
+  while (existsSync(`${path}.whole-${number}`)) number++;
+  return `${path}.whole-${number}`;
+}
+
 /**
  * Protects the file that a new backup is about to replace. The backup may be of the wrong store, or of one that has started without
  * its volume, and the operator may have meant to restore the file.
@@ -58,7 +90,10 @@ function chooseKeptPath(path: string): string {
  * A backup does not name its store. But no two stores give a key the same version, so a record that both files have proves that
  * the new one continues the old one. If the store has kept any record of a bucket since then, it is the bucket's oldest one.
  *
- * Invariant: a file with keys is replaced without a copy only after that proof, and only by a backup of all its buckets with keys.
+ * Invariants:
+ * - a file with keys is replaced without a copy only after that proof, and only by a backup of all its buckets with keys that lacks
+ *   no damaged record;
+ * - the last file that has a bucket without damage is never pushed out by later ones.
  */
 export class ReplacedBackup {
   readonly #file: string;
@@ -67,6 +102,7 @@ export class ReplacedBackup {
   /** The buckets with an unfinished restore, by the id of its backup. */
   readonly #restoring = new Map<string, string>();
   #bucketNames = new Set<string>();
+  #damagedBuckets: readonly string[] = [];
   #atMs = 0;
 
   constructor(file: string) {
@@ -79,9 +115,11 @@ export class ReplacedBackup {
       this.#atMs = chunk.metadata.atMs;
       this.#bucketNames = new Set(chunk.metadata.buckets.map(({ name }) => name));
     }
-    if (chunk.kind === 'end')
+    if (chunk.kind === 'end') {
+      this.#damagedBuckets = listDamagedBuckets(chunk.end.unverified);
       for (const { name, backupId } of chunk.end.unverified ?? [])
         if (backupId !== undefined) this.#restoring.set(backupId, name);
+    }
     if (chunk.kind !== 'records') return;
     for (const { bucketId, key, version } of chunk.records)
       if (version < (this.#oldest.get(bucketId)?.version ?? Number.POSITIVE_INFINITY))
@@ -96,12 +134,23 @@ export class ReplacedBackup {
     const reason = await this.#findReasonToKeep(signal);
     if (reason === undefined) return undefined;
     const path = await followLinks(this.#file);
-    const kept = chooseKeptPath(path);
+    const kept = (await this.#isLastWhole(signal)) ? chooseWholePath(path) : chooseKeptPath(path);
     await retryWhileBusyInBackground(() => rm(kept, { force: true }));
     // A link needs no space, and keeps the file's time. Some file systems have none, and Linux allows none to a file of another user.
     await link(path, kept).catch(() => retryWhileBusyInBackground(() => rename(path, kept)));
     await syncDirectory(dirname(path));
     return `the backup ${reason} is kept as ${kept}`;
+  }
+
+  /** Returns whether the new backup lacks records of a bucket that the file does not name as damaged. */
+  async #isLastWhole(signal: AbortSignal): Promise<boolean> {
+    if (this.#damagedBuckets.length === 0) return false;
+    let damagedBefore: string[] = [];
+    for await (const chunk of readIntactChunks(this.#file)) {
+      signal.throwIfAborted();
+      if (chunk.kind === 'end') damagedBefore = listDamagedBuckets(chunk.end.unverified);
+    }
+    return this.#damagedBuckets.some((name) => !damagedBefore.includes(name));
   }
 
   async #findReasonToKeep(signal: AbortSignal): Promise<string | undefined> {
@@ -122,8 +171,9 @@ export class ReplacedBackup {
       if (lost !== undefined)
         return `lacks bucket '${omitted.get(lost.bucketId)}' of the one that it replaces, which`;
       hasKeys ||= keys.length > 0;
+      if (hasKeys && this.#damagedBuckets.length > 0) return LACKS_RECORDS;
       isContinued ||= chunk.records.some((record) => this.#isShared(record));
-      if (isContinued && omitted.size === 0) break;
+      if (isContinued && omitted.size === 0 && this.#damagedBuckets.length === 0) break;
     }
     return hasKeys && !isContinued ? UNRELATED : undefined;
   }
@@ -148,34 +198,33 @@ export class ReplacedBackup {
   }
 }
 
+interface CopiedBackup {
+  readonly unverified: readonly UnverifiedBucket[];
+  /** Says where the replaced file is kept. */
+  readonly warning: string | undefined;
+}
+
 async function copyBackup(
   file: string,
   source: AsyncIterable<Buffer>,
   sink: { readonly signal: AbortSignal; write(bytes: Buffer): Promise<void> },
-): Promise<string[]> {
+): Promise<CopiedBackup> {
   async function* copy(): AsyncIterable<Buffer> {
     for await (const bytes of source) {
       await sink.write(bytes);
       yield bytes;
     }
   }
-  const warnings: string[] = [];
+  let unverified: readonly UnverifiedBucket[] = [];
   const replaced = new ReplacedBackup(file);
   for await (const chunk of readBackup(copy())) {
     replaced.observe(chunk);
-    if (chunk.kind !== 'end') continue;
-    const { unverified = [] } = chunk.end;
-    const warning = await replaced.prepareReplacement(sink.signal);
-    if (warning !== undefined) warnings.push(warning);
-    for (const { name, reason } of unverified)
-      if (reason === 'damaged') warnings.push(`bucket '${name}' has damaged records, which the backup lacks`);
-      else if (reason === 'restoring')
-        warnings.push(`bucket '${name}' has an unfinished restore, so the backup may lack keys`);
+    if (chunk.kind === 'end') unverified = chunk.end.unverified ?? [];
   }
-  return warnings;
+  return { unverified, warning: await replaced.prepareReplacement(sink.signal) };
 }
 
-/** Resolves to warnings about the content. */
+/** Resolves to warnings about the content. Rejects after writing the file if that lacks damaged records. */
 export async function writeBackupFile(
   makeBackup: () => AsyncIterable<Buffer>,
   file: string,
@@ -184,9 +233,14 @@ export async function writeBackupFile(
   try {
     if (statSync(file, { throwIfNoEntry: false })?.isFile() === false)
       throw new QuoinError('WRONG_ARGUMENTS', `${file} is not a regular file`);
-    return await replaceFileWhenComplete(file, signal, (sink) =>
+    const { unverified, warning } = await replaceFileWhenComplete(file, signal, (sink) =>
       unlessAborted(copyBackup(file, makeBackup(), sink), signal),
     );
+    checkNoRecordsLacking(file, unverified, warning);
+    const unfinished = unverified
+      .filter(({ reason }) => reason === 'restoring')
+      .map(({ name }) => `bucket '${name}' has an unfinished restore, so the backup may lack keys`);
+    return warning === undefined ? unfinished : [warning, ...unfinished];
   } catch (error) {
     throw toFileError(file, error);
   }

@@ -23,7 +23,8 @@ import { type CallSender, WorkerTransport } from './worker-transport.js';
 export interface OpenedStore extends Store {
   /**
    * Writes all buckets of a directory to a file for `quoin restore`, while the store serves. An existing file is replaced once the
-   * new one is complete. A store at a URL rejects with NOT_SUPPORTED, and a directory without a store with FOREIGN_DIRECTORY.
+   * new one is complete. A backup that lacks damaged records keeps that file under another name, and rejects with VALUE_DAMAGED.
+   * A store at a URL rejects with NOT_SUPPORTED, and a directory without a store with FOREIGN_DIRECTORY.
    */
   backup(file: string | URL, options?: CallOptions): Promise<void>;
 }

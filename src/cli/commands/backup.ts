@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
-import { ReplacedBackup } from '../../embed/backup-file.js';
+import { checkNoRecordsLacking, ReplacedBackup } from '../../embed/backup-file.js';
 import { OutputFile } from '../backup/output-file.js';
 import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import {
@@ -96,6 +96,7 @@ export function addBackupCommand(program: Command, { io }: CliContext): void {
       const output = target?.summaryOutput ?? io.stdout;
       const unverified = listUnverifiedInUse(summary);
       for (const bucket of unverified) printLine(io.stderr, `warning: ${describeUnverified(bucket)}`);
+      if (target !== undefined) checkNoRecordsLacking(file === '-' ? 'the backup' : file, unverified);
       if (options.json === true) {
         printLine(output, JSON.stringify(toSummaryJson(file, summary)));
         return;

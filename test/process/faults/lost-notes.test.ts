@@ -67,6 +67,7 @@ test('after losing metadata, no key reads as absent and no file is deleted until
         expect(fleet.process('n1').stderr).toContain('--accept-loss');
         if (key === 'first') return;
         const backup = await quoin('backup', join(fleet.directory, 'backup'), '--url', `http://${http}`);
+        expect(backup.code).toBe(1);
         for (const { name } of BUCKETS)
           expect(backup.output).toContain(`'${name}' is not verified: it has damaged records`);
       });
