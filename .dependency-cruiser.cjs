@@ -99,7 +99,7 @@ const PUBLIC_FILES = {
     http/(host-header index listener problem raw-responses server url without-schemas) operations/(blocking
     changed-keys client-commit collection-call consistency counters element-pages gateway keys locks wait-clock watch) resp/(server
     server-state) resp/session/(session subscriptions) status/(authority-warning availability figures key-details member-states
-    migration node-state overview phrases progress rate-series summary top-keys verdict warnings)`,
+    migration node-state overview phrases progress rate-series run-id summary top-keys verdict warnings)`,
   embed: `
     backup-file call-host cluster directory-store embedded-node open packet protocol rejoin replace-file start start-worker
     directory-path shared-nodes temporary-directory worker-logger worker-transport lazy/quoin sharing/(attachment backup-request)`,
@@ -110,7 +110,7 @@ const PUBLIC_FILES = {
     command-call stream-types types) discovery/(node-identity node-selector node-urls reachability seeds tunnels url-credentials)
     lazy/(base-quoin lazy-store process-hold substitution url-quoin)
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
-    near-caches options) queues/(permanent-job-error producer types) tables/types transactions/(run step types) transport/(attempts
+    near-caches options) queues/(permanent-job-error producer types) tables/types transactions/(outer-calls run step types) transport/(attempts
     call-dispatcher caller-clock http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader
     resp-transport single-request tls)`,
 };

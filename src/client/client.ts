@@ -27,6 +27,7 @@ import { NearCaches } from './near-cache/near-caches.js';
 import type { HandleOptions } from './near-cache/options.js';
 import { builtinModule } from './platform.js';
 import type { Store } from './store.js';
+import { callOutside } from './transactions/outer-calls.js';
 import { CallDispatcher, MAX_INFLIGHT } from './transport/call-dispatcher.js';
 import type { LocateSocket } from './transport/local-socket.js';
 import { ANONYMOUS_LOGIN, type Login } from './transport/login.js';
@@ -199,6 +200,7 @@ function createClient(options: ConnectOptions, locateSocket?: LocateSocket): Cli
       await createBucketTogether(policy, creating, (wanted, signal) => requestBucket(caller, wanted, signal));
       return openBucket(policy.name);
     },
+    outside: callOutside,
     publish: (channel, message, publishing) => channels.publish(channel, message, publishing),
     subscribe: (channel, subscribing) => channels.subscribe(channel, subscribing),
     close,

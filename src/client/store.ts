@@ -14,6 +14,11 @@ export interface Store extends Messaging, BucketCreator, AsyncDisposable {
   readonly socketPath?: string | undefined;
   /** Returns a handle on a bucket. A missing bucket is reported by the first call. */
   bucket(name?: string, options?: HandleOptions): Bucket;
+  /**
+   * Runs `work` outside any running transaction, and returns its result. Only there may a transaction's callback use other handles
+   * of its bucket than `tx`. Each run of the callback repeats these calls, and no rollback undoes them.
+   */
+  outside<Result>(work: () => Result): Result;
   /** Ends the store's connections or nodes, and with them its watches and subscriptions. Later calls reject with CLOSED. */
   close(): void | Promise<void>;
 }

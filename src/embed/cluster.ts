@@ -22,6 +22,7 @@ import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import type { Store } from '../client/store.js';
 import { SYSTEM_CLOCK } from '../client/timers.js';
+import { callOutside } from '../client/transactions/outer-calls.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
 import {
@@ -129,6 +130,10 @@ export class EmbeddedCluster implements Store {
 
   #explainNoNode(): QuoinError {
     return this.nodes[0]?.loss ?? new QuoinError('CLOSED', 'no node of the cluster runs');
+  }
+
+  outside<Result>(work: () => Result): Result {
+    return callOutside(work);
   }
 
   publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {

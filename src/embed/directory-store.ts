@@ -12,6 +12,7 @@ import { NearCaches } from '../client/near-cache/near-caches.js';
 import { linkSignals, unlessAborted } from '../client/signals.js';
 import type { Store } from '../client/store.js';
 import { SYSTEM_CLOCK } from '../client/timers.js';
+import { callOutside } from '../client/transactions/outer-calls.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
 import { LEAVE_LOCK_QUEUE, WAIT_UNTIL_READY, WATCH } from './packet.js';
@@ -134,6 +135,7 @@ export function createDirectoryStore(
       return bucket((await (backend.attached ?? getNode()).createBucket(policy, options)).name);
     },
     backup: backups.start,
+    outside: callOutside,
     publish: (channel, message, options) => (backend.attached ?? channels).publish(channel, message, options),
     subscribe: (channel, options) => (backend.attached ?? channels).subscribe(channel, options),
     close,

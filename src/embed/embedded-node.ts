@@ -33,6 +33,7 @@ import type { HandleOptions } from '../client/near-cache/options.js';
 import { onAbort, unlessAborted } from '../client/signals.js';
 import type { Store } from '../client/store.js';
 import { DEFER_YIELDS, defer, SYSTEM_CLOCK } from '../client/timers.js';
+import { callOutside } from '../client/transactions/outer-calls.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
@@ -277,6 +278,10 @@ export class EmbeddedNode implements Store {
       this.#computations,
     );
     return this.#nearCaches.getHandle(bucket, options);
+  }
+
+  outside<Result>(work: () => Result): Result {
+    return callOutside(work);
   }
 
   publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {

@@ -59,6 +59,8 @@ export const WAIT_UNTIL_READY = 'await-turn';
 export const INCREMENT_WITH_TTL = 'increment-with-ttl';
 /** Pseudo-command that returns the fields of `BucketTraits` as numbers. It has no arguments. */
 export const READ_TRAITS = 'read-traits';
+/** Pseudo-command that returns the ids of the cluster, the node and its run. It has no arguments. */
+export const READ_IDENTITY = 'read-identity';
 /** Pseudo-command for a `quoin.get` that any recent replica may answer. Arguments: key, maximum staleness in milliseconds. */
 export const READ_RECENT = 'read-recent';
 
@@ -68,6 +70,7 @@ export const CALL_COMMANDS = [
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
   ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, FENCED, CHANGED, READ_RECENT] as const),
   ...([READ_COLLECTION, WRITE_COLLECTION, WAIT_UNTIL_READY, INCREMENT_WITH_TTL, READ_TRAITS] as const),
+  ...([READ_IDENTITY] as const),
 ];
 export type CommandName = (typeof CALL_COMMANDS)[number];
 
@@ -88,6 +91,7 @@ const PLAIN_READS = new Set<CommandName>([
 const READS: ReadonlySet<CommandName> = new Set([
   ...PLAIN_READS,
   ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, CHANGED, WAIT_UNTIL_READY, READ_TRAITS] as const),
+  READ_IDENTITY,
 ]);
 
 export function isPlainRead(command: CommandName): boolean {

@@ -3,6 +3,7 @@
  *
  * Invariant: resets, jumps of the clock and faults take effect one after the other, in the order of their calls.
  */
+
 import { QuoinError } from '../base/errors.js';
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../base/eventual-version.js';
 import { checkBucketName } from '../client/bucket/arguments.js';
@@ -13,6 +14,7 @@ import type { Substitution } from '../client/lazy/substitution.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import { unlessAborted } from '../client/signals.js';
+import { callOutside } from '../client/transactions/outer-calls.js';
 import { Generation } from './generation.js';
 import type { TestPorts } from './protocol.js';
 import { TestBucket } from './test-bucket.js';
@@ -71,6 +73,10 @@ export class RunningTestCluster implements TestCluster {
       return signal === undefined ? creating : unlessAborted(creating, signal);
     });
     return this.bucket(policy.name);
+  }
+
+  outside<Result>(work: () => Result): Result {
+    return callOutside(work);
   }
 
   publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {

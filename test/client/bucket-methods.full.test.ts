@@ -138,7 +138,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     await bucket.transaction(async (tx) => {
       const rate = await tx.getText('{a}rate');
       const isNew = (await tx.get('{a}price')) === undefined;
-      if (runs++ === 0) await bucket.set('{a}rate', '3');
+      if (runs++ === 0) await bucket.outside(() => bucket.set('{a}rate', '3'));
       tx.set('{a}price', `${rate} ${isNew}`);
     });
     expect([runs, await bucket.getText('{a}price')]).toEqual([2, '3 true']);
@@ -148,7 +148,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     await bucket.set('key', 'before');
     const seen = await bucket.transaction(async (tx) => {
       const first = await tx.getText('key');
-      await bucket.set('other', 'x');
+      await bucket.outside(() => bucket.set('other', 'x'));
       tx.delete('key');
       const deleted = await tx.getText('key');
       tx.set('key', 'after', { ttlMs: 60_000 });

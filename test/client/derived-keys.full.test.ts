@@ -84,7 +84,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
       value: Buffer.from('mine'),
       expiresAt: undefined,
     });
-    expect(warnings).toEqual([expect.stringContaining(`'${way}:computing'`)]);
+    expect(warnings).toEqual([]);
   });
 
   test('a lock does not overwrite a value at its key', async () => {

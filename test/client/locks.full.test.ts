@@ -1,6 +1,7 @@
 /** Locks, elections and jobs of a bucket, over every transport. */
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
+import type { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 import type { Bucket } from '../../src/client/index.js';
 import { CronTimes } from '../../src/client/locks/cron-times.js';
 import type { HeldLock } from '../../src/client/locks/options.js';
@@ -223,7 +224,10 @@ describe('a scheduled job', () => {
       });
       const wasLost: boolean[] = [];
       const work = ({ signal }: HeldLock) => wasLost.push(signal.aborted);
-      await using _job = new Schedule(bucket, locks, 'tick', '0 0 1 1 *', work, { runs, ttlMs: WAIT_MS });
+      await using _job = new Schedule(bucket as BucketHandle, locks, 'tick', '0 0 1 1 *', work, {
+        runs,
+        ttlMs: WAIT_MS,
+      });
       await waitFor('a run', WAIT_MS, () => wasLost[0]);
       expect(wasLost[0]).toBe(false);
     },

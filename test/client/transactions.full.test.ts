@@ -35,7 +35,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     const outcome = bucket.transaction(async (tx) => {
       runs++;
       await tx.get('count');
-      await write();
+      await bucket.outside(write);
       tx.set('result', '1');
     });
     await expect(outcome).rejects.toMatchObject({
@@ -52,12 +52,14 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     const writeConcurrently = AsyncResource.bind(() => bucket.increment('count'));
     let runs = 0;
     await bucket.transaction(async (tx) => {
-      await bucket.increment('written first');
+      await bucket.outside(() => bucket.increment('written first'));
       await tx.getMany(['count', 'written first', 'absent']);
       if (++runs < 6) await writeConcurrently();
-      await bucket.increment('not read');
-      await bucket.delete('absent');
-      await bucket.compareAndSet('count', 'absent', '0');
+      await bucket.outside(async () => {
+        await bucket.increment('not read');
+        await bucket.delete('absent');
+        await bucket.compareAndSet('count', 'absent', '0');
+      });
       tx.set('result', '1');
     });
     expect([runs, await bucket.getText('result')]).toEqual([6, '1']);
@@ -72,11 +74,9 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     const lookUp = async (tx: Transaction): Promise<string> => {
       const id = await tx.getText('index');
       if (runs++ === 0)
-        await bucket.transaction((other) => [
-          other.set('index', 'b'),
-          other.set('b', 'Ada'),
-          other.delete('a'),
-        ]);
+        await bucket.outside(() =>
+          bucket.transaction((other) => [other.set('index', 'b'), other.set('b', 'Ada'), other.delete('a')]),
+        );
       const name = await tx.getText(id!);
       if (name === undefined) throw new Error('the index is corrupt');
       return name;

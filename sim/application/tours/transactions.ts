@@ -5,7 +5,7 @@ import { collectValues, createSchema } from '../application.js';
 import { catchCode, catchError, DAY_MS, type Tour, type TourScripts } from './tour.js';
 
 const MAX_KEYS = 10_000;
-/** The call rejects after three runs that conflict with themselves, and the first run may not be tracked. */
+/** The call rejects after three runs that conflict with themselves, and the first run is not tracked. */
 const MAX_OUTER_WRITES = 4;
 const MAX_RUNS = 100;
 
@@ -47,16 +47,18 @@ async function writeOutside(tour: Tour): Promise<void> {
   const conflicting = bucket.transaction(async (tx) => {
     await tx.get(outer);
     tx.set(inner, '');
-    if (++runs <= MAX_OUTER_WRITES) await bucket.set(outer, String(runs));
+    if (++runs <= MAX_OUTER_WRITES) await bucket.outside(() => bucket.set(outer, String(runs)));
   });
   const outcome = [await catchCode(conflicting), await bucket.getText(outer), await bucket.getText(inner)];
   tour.expect('a conflict with itself', outcome, ['CONDITION_FAILED', `${runs}`, undefined]);
   const nested = bucket.transaction(async () => {
-    await bucket.transaction((tx) => tx.set(inner, 'nested'));
+    await bucket.outside(() => bucket.transaction((tx) => tx.set(inner, 'nested')));
     throw new QuoinError('WRONG_ARGUMENTS', 'the outer transaction rolls back');
   });
   await catchError(nested);
   tour.expect('the write of a nested transaction', await bucket.getText(inner), 'nested');
+  const forgotten = await catchCode(bucket.transaction(() => bucket.setOf(`${name}:set`).add('member')));
+  tour.expect('a forgotten tx', [forgotten, await bucket.has(`${name}:set`)], ['WRONG_ARGUMENTS', false]);
 }
 
 async function keepExpiries(tour: Tour): Promise<void> {

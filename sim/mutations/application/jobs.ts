@@ -8,6 +8,7 @@ import { JobStore } from '../../../src/client/queues/job-store.js';
 import { BucketQueue } from '../../../src/client/queues/queue.js';
 import { JobWorker } from '../../../src/client/queues/worker.js';
 import { TransactionBuffer } from '../../../src/client/transactions/buffer.js';
+import { runOutside } from '../../../src/client/transactions/outer-calls.js';
 import { JOIN_TRANSACTION } from '../../../src/client/transactions/structures.js';
 import type { Transaction } from '../../../src/client/transactions/types.js';
 import { patchHidden, patchMethod } from '../../patch.js';
@@ -31,7 +32,10 @@ export const JOB_MUTATIONS: readonly Mutation[] = [
           JOIN_TRANSACTION,
           () =>
             function (this: BucketQueue<unknown, unknown>) {
-              return this;
+              return {
+                add: (value, options) => runOutside(() => this.add(value, options)),
+                delete: (id) => runOutside(() => this.delete(id)),
+              };
             },
         ),
     },

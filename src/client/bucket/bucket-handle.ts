@@ -29,7 +29,8 @@ import type {
   ScheduledJob,
   ScheduleOptions,
 } from '../locks/options.js';
-import { type Job, Schedule, warnOfJobLock } from '../locks/schedule.js';
+import { rejectLockOfOwnJob } from '../locks/running-jobs.js';
+import { type Job, Schedule } from '../locks/schedule.js';
 import { BucketQueue } from '../queues/queue.js';
 import type { JobQueue, QueueOptions } from '../queues/types.js';
 import { untilAborted } from '../signals.js';
@@ -37,6 +38,7 @@ import { DEFAULT_TABLE_VERSION } from '../tables/layout.js';
 import { BucketTable } from '../tables/table.js';
 import type { IndexFields, KeyFields, Table, TableOptions, TableShape } from '../tables/types.js';
 import type { ApplicationClock } from '../timers.js';
+import { callOutside, rejectOuterCall } from '../transactions/outer-calls.js';
 import { isAnyRunTracked, noteOuterWrite } from '../transactions/outer-writes.js';
 import { runTransaction, type TransactionalBucket, type TransactionWork } from '../transactions/run.js';
 import { isWritingStep, type TransactionStep } from '../transactions/step.js';
@@ -81,37 +83,12 @@ import type {
 } from './bucket-transport.js';
 import { ChangeIterator, type WatchOptions } from './changes.js';
 import { Computations } from './computations.js';
+import { mapConcurrently } from './concurrent-calls.js';
 import { namesExpiry } from './expiry.js';
 import { addKeyToError } from './key-errors.js';
 import { checkVersionExpiry, setKeepingExpiry } from './versioned-write.js';
 
 export type PreparableTable = Pick<Table<TableShape>, 'name' | 'prepare'>;
-
-/** Calls that one `getMany` or `setMany` has in flight: enough to keep a connection busy. */
-const MAX_CONCURRENT_CALLS = 1000;
-
-/** Rejects with the first failure, after all calls in flight have settled. */
-async function forEach<Item, Result>(
-  items: readonly Item[],
-  work: (item: Item) => Promise<Result>,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  const failures: unknown[] = [];
-  let next = 0;
-  const runner = async (): Promise<void> => {
-    while (next < items.length && failures.length === 0) {
-      const index = next++;
-      try {
-        results[index] = await work(items[index]!);
-      } catch (error) {
-        failures.push(error);
-      }
-    }
-  };
-  await Promise.all(Array.from({ length: Math.min(items.length, MAX_CONCURRENT_CALLS) }, runner));
-  if (failures.length > 0) throw failures[0];
-  return results;
-}
 
 function parseReadOptions(options: ReadOptions | undefined): KeyCallOptions {
   checkBucketOptions('get', options);
@@ -146,6 +123,18 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
 
   get storeIdentity(): object {
     return this.#computations;
+  }
+
+  get storeLocation(): string | undefined {
+    return this.transport.location;
+  }
+
+  rejectOuterCall(): void {
+    rejectOuterCall(this);
+  }
+
+  outside<Result>(work: () => Result): Result {
+    return callOutside(work);
   }
 
   async get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
@@ -205,6 +194,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   ): Promise<number | undefined> {
     checkBucketOptions('compareAndSet', options);
     checkExpectedVersion(expected);
+    rejectOuterCall(this);
     const keepsExpiry = parseKeptTtl(options) === 'keep';
     if (expected === 'absent' || (!keepsExpiry && namesExpiry(options)))
       return await this.#setIf(expected, key, value, options);
@@ -259,6 +249,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     args: KeyCallArguments<Name>,
     signal: AbortSignal | undefined,
   ): Promise<KeyCallResult<Name>> {
+    rejectOuterCall(this);
     try {
       return await this.transport.call(name, key, args, signal);
     } catch (error) {
@@ -280,6 +271,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
+    rejectOuterCall(this);
     const fencingToken = command.isWrite ? parseFencingToken(options) : undefined;
     try {
       const outcome = this.transport.runCommand(command, fencingToken, options?.signal);
@@ -296,6 +288,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async *scanBytes(options: ScanOptions = {}): AsyncIterable<Buffer> {
+    rejectOuterCall(this);
     const prefix = copyToBuffer(options.prefix ?? '');
     const limit = parsePageSize(options);
     let cursor: string | undefined;
@@ -307,6 +300,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async *entries(options?: EntriesOptions): AsyncIterable<KeyedEntry> {
+    rejectOuterCall(this);
     const query = toEntriesRequest(options);
     let left = query.limit;
     let cursor: string | undefined;
@@ -320,6 +314,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   watch(options: WatchOptions = {}): ChangeIterator {
+    rejectOuterCall(this);
     const { prefix, after } = parseWatchOptions(options);
     return new ChangeIterator(
       (position, signal) => this.transport.readChanges(prefix, position, signal),
@@ -335,7 +330,9 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
 
   async getMany(keys: Iterable<Bytes>, options?: ReadOptions): Promise<(Buffer | undefined)[]> {
     options?.signal?.throwIfAborted();
-    return await forEach(Array.from(checkIterable(keys), copyToBuffer), (key) => this.get(key, options));
+    return await mapConcurrently(Array.from(checkIterable(keys), copyToBuffer), (key) =>
+      this.get(key, options),
+    );
   }
 
   async setMany(
@@ -347,7 +344,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
       const [key, value] = checkPair(entry);
       return [copyToBuffer(key), copyToBuffer(value)] as const;
     });
-    return await forEach(own, ([key, value]) => this.set(key, value, options));
+    return await mapConcurrently(own, ([key, value]) => this.set(key, value, options));
   }
 
   async getOrSet(key: Bytes, compute: () => Bytes | Promise<Bytes>, options?: WriteOptions): Promise<Buffer> {
@@ -431,7 +428,8 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     workOrOptions?: Work<Result> | LockOptions,
     options?: LockOptions,
   ): Promise<Result | AcquiredLock> {
-    warnOfJobLock(name);
+    rejectOuterCall(this);
+    rejectLockOfOwnJob(this, name);
     if (typeof workOrOptions === 'function')
       return await withLock(this.lockQueues, name, workOrOptions, options);
     if (options !== undefined)
@@ -440,11 +438,13 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async elect<Result>(name: Bytes, work: Work<Result>, options?: ElectionOptions): Promise<Result> {
-    warnOfJobLock(name);
+    rejectOuterCall(this);
+    rejectLockOfOwnJob(this, name);
     return await elect(this.lockQueues, name, work, options);
   }
 
   once(name: string, times: string, job: Job, options?: ScheduleOptions): ScheduledJob {
+    rejectOuterCall(this);
     return new Schedule(this, this.transport, name, times, job, options);
   }
 

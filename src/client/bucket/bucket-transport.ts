@@ -5,8 +5,10 @@
  * A transport only encodes requests and decodes replies: the handle has validated the options. A transport copies the key and the
  * value of `call` before it returns, because they are the application's own. Its methods may throw instead of rejecting.
  */
+
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import type { CollectionCommand, CollectionCommandRunner } from '../collections/command.js';
+import type { NodeIdentity } from '../discovery/node-identity.js';
 import type { LockQueues } from '../locks/lock-queue.js';
 import type { InvalidationBatch } from '../near-cache/changed-keys.js';
 import type { TransactionStep } from '../transactions/step.js';
@@ -65,6 +67,8 @@ export interface BucketTraits {
 export interface BucketTransport extends LockQueues, Pick<CollectionCommandRunner, 'waitUntilReady'> {
   /** The name of the bucket. */
   readonly name: string;
+  /** The URL or absolute directory, if the store is a `Quoin`. */
+  readonly location?: string | undefined;
   call<Name extends KeyCallName>(
     name: Name,
     key: Bytes,
@@ -75,6 +79,8 @@ export interface BucketTransport extends LockQueues, Pick<CollectionCommandRunne
   /** Applies all steps atomically. Rejects with CONDITION_FAILED if a key does not have the expected version. */
   commit(steps: readonly TransactionStep[], fencingToken?: number, signal?: AbortSignal): Promise<true>;
   readTraits(signal?: AbortSignal): Promise<BucketTraits>;
+  /** Returns the ids of the node that answers, and of its cluster. */
+  readIdentity(signal?: AbortSignal): Promise<NodeIdentity>;
   /** Reads a page of keys; without a cursor, the first one. */
   listKeys(prefix: Buffer, limit: number, cursor?: string, signal?: AbortSignal): Promise<Page<Buffer>>;
   /** Reads a page of entries in key order; without a cursor, the first one. */

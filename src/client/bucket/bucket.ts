@@ -142,6 +142,8 @@ export interface JsonBucket<Input, Output = Input> {
     work: (tx: JsonTransaction<Input, Output>) => Result | Promise<Result>,
     options?: ChangeOptions,
   ): Promise<Result>;
+  /** Like `Bucket.outside`. */
+  outside<Result>(work: () => Result): Result;
   /** `entries` and `watch` skip collections, and the records that `lock`, `once` and `getOrSet` keep in the bucket. */
   entries(options?: Omit<EntriesOptions, 'keysOnly'>): AsyncIterable<JsonKeyedEntry<Output>>;
   watch(options?: WatchOptions): Changes<JsonChange<Output>>;
@@ -196,13 +198,18 @@ export interface Bucket {
   getOrSet(key: Bytes, compute: () => Bytes | Promise<Bytes>, options?: WriteOptions): Promise<Buffer>;
   /**
    * Runs `work`, then commits all its writes atomically if nothing that it read has changed. Otherwise `work` runs again, so it
-   * should have no effects other than through `tx`. After many conflicts the call rejects with CONDITION_FAILED. All keys must be
-   * in one slot. See docs/develop/transactions.md.
+   * should have no effects other than through `tx`, and its calls on other handles of the bucket reject. After many conflicts the
+   * call rejects with CONDITION_FAILED. All keys must be in one slot. See docs/develop/transactions.md.
    */
   transaction<Result>(
     work: (tx: Transaction) => Result | Promise<Result>,
     options?: ChangeOptions,
   ): Promise<Result>;
+  /**
+   * Runs `work` outside any running transaction, and returns its result. Only there may a transaction's callback use other handles
+   * of its bucket than `tx`. Each run of the callback repeats these calls, and no rollback undoes them.
+   */
+  outside<Result>(work: () => Result): Result;
   /** The same bucket with JSON values. A schema checks each value that is written or read. */
   json<Value>(schema?: undefined, options?: JsonOptions): JsonBucket<Value>;
   json<Input, Output>(

@@ -4,8 +4,9 @@
  *
  * Invariant: the marker is renewed and removed by its version, so an application's value at its key is never changed.
  */
+
 import { QuoinError } from '../../base/errors.js';
-import { warn } from '../known-options.js';
+import { runOutside } from '../transactions/outer-calls.js';
 import type { Bucket } from './bucket.js';
 import { FALLBACK_SUFFIX, MARKER_SUFFIX } from './derived-keys.js';
 import { hasErrorCode, quoteKeyText, toKeyText } from './key-errors.js';
@@ -35,15 +36,19 @@ export class ComputationMarker {
   async acquire(): Promise<boolean> {
     this.#version = this.#write('absent');
     if ((await this.#version) !== undefined) {
-      this.#renewal = setInterval(() => this.#renew(), RENEWAL_MS);
+      // A test's fake timers fire in the context of the code that advances them.
+      this.#renewal = setInterval(() => runOutside(() => this.#renew()), RENEWAL_MS);
       return true;
     }
     if (!(await this.#isForeign())) return false;
-    const problem = `getOrSet marks its work in the key ${quoteKeyText(this.#key)}, which holds another value`;
-    if (this.#isFallback) throw new QuoinError('WRONG_TYPE', problem, { key: toKeyText(this.#key) });
+    if (this.#isFallback)
+      throw new QuoinError(
+        'WRONG_TYPE',
+        `getOrSet marks its work in the key ${quoteKeyText(this.#key)}, which holds another value`,
+        { key: toKeyText(this.#key) },
+      );
     this.#key = Buffer.concat([this.#key, Buffer.from(FALLBACK_SUFFIX)]);
     this.#isFallback = true;
-    warn(`${problem}, so it uses ${quoteKeyText(this.#key)}`);
     return await this.acquire();
   }
 

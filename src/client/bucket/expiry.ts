@@ -2,9 +2,11 @@
  * Protects the expiry of a value that a program reads, changes and writes back. A write that would make such a value permanent
  * must say so. It never keeps the expiry unasked, because that would delete values which a program makes permanent this way.
  */
+
 import { QuoinError } from '../../base/errors.js';
 import type { ApplicationClock } from '../timers.js';
 import type { BucketTransport } from './bucket-transport.js';
+import type { BucketIdentity } from './identity.js';
 import type { Bytes } from './inputs.js';
 import { quoteKeyText, toKeyText } from './key-errors.js';
 
@@ -13,10 +15,7 @@ const POLICY_CACHE_MS = 10_000;
 /** For each store, the times until which its buckets are known to have a TTL. */
 const KNOWN_UNTIL_MS = new WeakMap<object, Map<string, number>>();
 
-export interface ExpiringBucket {
-  readonly name: string;
-  /** All handles of one store have the same object here. */
-  readonly storeIdentity: object;
+export interface ExpiringBucket extends BucketIdentity {
   readonly clock: ApplicationClock;
   readonly transport: Pick<BucketTransport, 'readTraits'>;
 }

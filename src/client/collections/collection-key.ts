@@ -80,6 +80,7 @@ export class CollectionKey {
     args: readonly CommandArg[],
     options: ChangeOptions | undefined,
   ): Promise<PlainReply> {
+    this.#bucket.rejectOuterCall();
     const ready = isReady(args) ? args : await Promise.all(args.map(async (arg) => await arg));
     // Bulky commands fetch pages for iterators, which check their options before the first page.
     if (command.isBulky !== true) checkCollectionOptions(command.name, options);

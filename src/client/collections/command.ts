@@ -25,6 +25,8 @@ export interface CollectionCommand extends EncodedCommand {
 
 export interface CollectionCommandRunner extends Pick<Bucket, 'delete'> {
   readonly clock: ApplicationClock;
+  /** Throws inside the callback of a transaction on the bucket. */
+  rejectOuterCall(): void;
   /** The fencing token in `options` applies only to writes. */
   runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply>;
   /**

@@ -3,7 +3,9 @@
  *
  * Invariant: a value is skipped only if `onInvalid` has received it, or its loop or batch rejects.
  */
+
 import { LIMITS } from '../../base/limits.js';
+import { runOutside } from '../transactions/outer-calls.js';
 import { InvalidValueError } from './invalid-value-error.js';
 import type { JsonOptions } from './options.js';
 import { isThenable } from './values.js';
@@ -18,7 +20,7 @@ type InvalidHandler = JsonOptions['onInvalid'];
 /** Passes the error of an invalid value to the handler. Rejects with any other error, and if there is no handler. */
 export async function reportInvalid(error: unknown, onInvalid: InvalidHandler): Promise<undefined> {
   if (onInvalid === undefined || !(error instanceof InvalidValueError)) throw error;
-  await onInvalid(error);
+  await runOutside(() => onInvalid(error));
 }
 
 /** Holds back the errors that no handler takes, until the valid values have been delivered. */

@@ -38,6 +38,7 @@ const MAX_SKIPPED_KEYS = 10_000;
 
 interface SourceBucket extends Bucket {
   watch(options?: WatchOptions): ChangeIterator;
+  rejectOuterCall(): void;
 }
 
 export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, Output> {
@@ -75,6 +76,10 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     return this.bucket.transaction((tx) => work(tx.json(this.#schema, this.#options)), options);
   }
 
+  outside<Result>(work: () => Result): Result {
+    return this.bucket.outside(work);
+  }
+
   async get(key: Bytes, options?: ReadOptions): Promise<Output | undefined> {
     return (await this.getEntry(key, options))?.value;
   }
@@ -94,6 +99,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
   }
 
   async set(key: Bytes, value: Input, options?: WriteOptions): Promise<number> {
+    this.bucket.rejectOuterCall();
     const own = copyToBuffer(key);
     return await this.bucket.set(own, await this.#encode(own, value), options);
   }
@@ -102,6 +108,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     entries: Iterable<readonly [key: Bytes, value: Input]>,
     options?: WriteOptions,
   ): Promise<number[]> {
+    this.bucket.rejectOuterCall();
     const encoded = toCheckedPairs(entries).map(async ([key, value]) => {
       const own = copyToBuffer(key);
       return [own, await this.#encode(own, value)] as const;
@@ -115,6 +122,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     value: Input,
     options?: CompareAndSetOptions,
   ): Promise<number | undefined> {
+    this.bucket.rejectOuterCall();
     const own = copyToBuffer(key);
     return await this.bucket.compareAndSet(own, expected, await this.#encode(own, value), options);
   }

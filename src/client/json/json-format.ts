@@ -6,11 +6,13 @@
  *   is plain data that any schema has accepted as it is, and such data equals its text;
  * - the text has no new secret (`hidden-values.ts`).
  */
+
 import { asError, QuoinError, type SchemaIssue } from '../../base/errors.js';
 import { checkCallback } from '../bucket/arguments.js';
 import type { Bytes } from '../bucket/inputs.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { KnownOptions } from '../known-options.js';
+import { runOutside } from '../transactions/outer-calls.js';
 import { findConversion } from './conversions.js';
 import { replaceHiddenValues } from './hidden-values.js';
 import { InvalidValueError } from './invalid-value-error.js';
@@ -364,14 +366,15 @@ export class JsonFormat<Input, Output> {
 
   #readParsed(value: unknown): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {
     if (this.#upgrade === undefined) return this.#validate(value);
-    const upgraded = this.#upgrade(value as Record<string, unknown>);
+    const upgraded = runOutside(() => this.#upgrade?.(value as Record<string, unknown>));
     return upgraded instanceof Promise
       ? upgraded.then((result) => this.#validate(result))
       : this.#validate(upgraded);
   }
 
   #validate(value: unknown): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {
-    return this.#schema?.['~standard'].validate(value) ?? { value: value as Output };
+    // A schema has no `tx`, so it may look values up through the outer handles.
+    return runOutside(() => this.#schema?.['~standard'].validate(value)) ?? { value: value as Output };
   }
 }
 

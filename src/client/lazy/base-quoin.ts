@@ -5,6 +5,7 @@
  * - declaring a bucket, a table or a queue opens nothing;
  * - once a test store has been chosen, the own location is never opened.
  */
+
 import { invariant, QuoinError } from '../../base/errors.js';
 import { checkBucketName } from '../bucket/arguments.js';
 import {
@@ -33,6 +34,7 @@ import type {
   Table,
   TableOptions,
 } from '../tables/types.js';
+import { callOutside } from '../transactions/outer-calls.js';
 import type { Transaction } from '../transactions/types.js';
 import { DeclaredTables } from './declared-tables.js';
 import { LazyBucket } from './lazy-bucket.js';
@@ -122,6 +124,10 @@ export abstract class BaseQuoin implements Store {
     options?: ChangeOptions,
   ): Promise<Result> {
     return this.#default.transaction(work, options);
+  }
+
+  outside<Result>(work: () => Result): Result {
+    return callOutside(work);
   }
 
   /** Reports what a migration would do to each table, by its name, which is `BUCKET/NAME` outside the default bucket. */

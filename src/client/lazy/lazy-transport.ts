@@ -1,4 +1,5 @@
 /** The transport of a `Quoin`'s buckets. It passes each call to the transport of the store, once that is open. */
+
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
 import type { EntriesRequest } from '../bucket/arguments.js';
@@ -13,6 +14,7 @@ import type {
 } from '../bucket/bucket-transport.js';
 import type { ChangesPage } from '../bucket/changes.js';
 import type { CollectionCommand, EncodedCommand } from '../collections/command.js';
+import type { NodeIdentity } from '../discovery/node-identity.js';
 import type { LockQueueRequest, LockTicket } from '../locks/lock-queue.js';
 import type { InvalidationBatch } from '../near-cache/changed-keys.js';
 import type { Store } from '../store.js';
@@ -33,6 +35,10 @@ export class LazyTransport implements BucketTransport {
 
   get closing(): AbortSignal {
     return this.#current().closing;
+  }
+
+  get location(): string | undefined {
+    return this.#current().source.location;
   }
 
   get clock(): ApplicationClock {
@@ -69,6 +75,10 @@ export class LazyTransport implements BucketTransport {
 
   readTraits(signal?: AbortSignal): Promise<BucketTraits> {
     return this.#run((transport) => transport.readTraits(signal), { signal });
+  }
+
+  readIdentity(signal?: AbortSignal): Promise<NodeIdentity> {
+    return this.#run((transport) => transport.readIdentity(signal), { signal });
   }
 
   listKeys(prefix: Buffer, limit: number, cursor?: string, signal?: AbortSignal): Promise<Page<Buffer>> {

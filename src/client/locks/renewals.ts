@@ -4,8 +4,10 @@
  *
  * Invariant: at most `ATTEMPTS_PER_LEASE` renewals are in flight.
  */
+
 import { onAbort } from '../signals.js';
 import type { ApplicationClock } from '../timers.js';
+import { runOutside } from '../transactions/outer-calls.js';
 
 export const RENEWALS_PER_LEASE = 3;
 /** A request without a reply is repeated this often in a lease, so that several nodes can be tried before it expires. */
@@ -46,7 +48,8 @@ export function startRenewals(options: RenewalOptions): void {
     let nextAtMs = sentAtMs + leaseMs / RENEWALS_PER_LEASE;
     inFlight++;
     try {
-      await options.renew();
+      // A test's clock fires its timers in the context of the code that advances it.
+      await runOutside(options.renew);
       if (signal.aborted || sentAtMs < renewedAtMs) return;
       renewedAtMs = sentAtMs;
       options.onRenewed(sentAtMs);

@@ -13,10 +13,10 @@
 
 import { QuoinError } from '../../base/errors.js';
 import { checkCallback } from '../bucket/arguments.js';
-import type { Bucket, Bytes } from '../bucket/bucket.js';
-import { LAST_RUN_SUFFIX } from '../bucket/derived-keys.js';
+import type { Bucket } from '../bucket/bucket.js';
+import type { BucketIdentity } from '../bucket/identity.js';
 import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
-import { callHook, emitErrorWarning, KnownOptions, warn } from '../known-options.js';
+import { callHook, emitErrorWarning, KnownOptions } from '../known-options.js';
 import { linkSignals, sleepOn } from '../signals.js';
 import { CronTimes } from './cron-times.js';
 import { LastRun, type RunRecord } from './last-run.js';
@@ -24,6 +24,7 @@ import { isTransientError } from './lease.js';
 import { withLock } from './lock.js';
 import type { LockQueues } from './lock-queue.js';
 import type { HeldLock, ScheduledJob, ScheduledRun, ScheduleOptions } from './options.js';
+import { runHoldingLock } from './running-jobs.js';
 
 /** The longest sleep between checks of the wall clock, which may be adjusted while the job waits. */
 const MAX_BACKOFF_MS = 30_000;
@@ -43,14 +44,6 @@ const OPTIONS = new KnownOptions<ScheduleOptions>('a job', {
   onError: true,
 });
 
-/** Warns of a lock that a job could share: inside that job, waiting for it would never end. */
-export function warnOfJobLock(name: Bytes): void {
-  if (typeof name === 'string' && name.endsWith(LAST_RUN_SUFFIX))
-    warn(
-      `the lock ${quoteKeyText(name)} is also held by any job named ${quoteKeyText(name.slice(0, -LAST_RUN_SUFFIX.length))}`,
-    );
-}
-
 export class Schedule implements ScheduledJob {
   readonly #locks: LockQueues;
   readonly #lastRun: LastRun;
@@ -68,7 +61,7 @@ export class Schedule implements ScheduledJob {
 
   /** Throws WRONG_ARGUMENTS. */
   constructor(
-    bucket: Bucket,
+    bucket: Bucket & BucketIdentity,
     locks: LockQueues,
     name: string,
     times: string,
@@ -88,7 +81,7 @@ export class Schedule implements ScheduledJob {
     this.#settledMs = this.#nowMs;
     this.#lastRun = new LastRun(bucket, name, (error) => this.#report(error));
     this.#times = new CronTimes(times, timeZone);
-    this.#job = job;
+    this.#job = (run) => runHoldingLock(bucket, this.#lastRun.key, () => job(run));
     this.#options = options;
     this.#signal = this.#stopping.signal;
     const unlink = linkSignals(this.#stopping, [signal, locks.closing]);
@@ -157,10 +150,15 @@ export class Schedule implements ScheduledJob {
       await lastRun.write(record, nowMs);
       return nowMs;
     }
-    if (timeMs !== undefined && timeMs > this.#nowMs + MAX_CLOCK_SKEW_MS)
-      warn(
+    if (timeMs !== undefined && timeMs > this.#nowMs + MAX_CLOCK_SKEW_MS) {
+      // Either clock may be the wrong one, and a guess could run the job twice. The loop reads the record again after a pause.
+      this.#settledMs = timeMs;
+      throw new QuoinError(
+        'WRONG_TYPE',
         `a job does not run before ${new Date(timeMs).toISOString()}, the time in the key ${quoteKeyText(record.key)}`,
+        { key: record.key, remedy: "Set this machine's clock, or delete the key if its time is wrong." },
       );
+    }
     if (timeMs !== undefined && this.#times.latestBetween(timeMs, this.#nowMs) === undefined) return timeMs;
     const { ttlMs } = this.#options;
     return await withLock(this.#locks, lastRun.key, (held) => this.#settleUnderLock(held), { signal, ttlMs });

@@ -1,4 +1,5 @@
 /** A bucket whose reads are answered from memory while the cluster says that nothing has changed. */
+
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { checkBucketOptions, parseMaxStaleness, parseTtl } from '../bucket/arguments.js';
 import {
@@ -19,6 +20,7 @@ import type { LockQueues } from '../locks/lock-queue.js';
 import type { ScheduledJob, ScheduleOptions } from '../locks/options.js';
 import type { Job } from '../locks/schedule.js';
 import { unlessAborted } from '../signals.js';
+import { runOutside } from '../transactions/outer-calls.js';
 import { runTransaction, type TransactionWork } from '../transactions/run.js';
 import { isWritingStep, type TransactionStep } from '../transactions/step.js';
 import type { NearEntry } from './entries.js';
@@ -78,16 +80,17 @@ export class NearBucket extends BucketHandle {
     checkBucketOptions('get', options);
     const { r, signal } = options;
     // Pass the call on, so that the node rejects `r` and explains why.
-    if (r !== undefined) return await this.#source.getEntry(key, options);
+    if (r !== undefined) return await runOutside(() => this.#source.getEntry(key, options));
     signal?.throwIfAborted();
     const name = toCacheKey(key);
     const maxStalenessMs = Math.min(this.#maxStalenessMs, parseMaxStaleness(options) ?? this.#maxStalenessMs);
     const found = this.#cache.find(name, maxStalenessMs);
     if (found === undefined) {
       const own = copyToBuffer(key);
+      // A transaction's callback may read the cache, and must not depend on what that holds.
       const following = this.#follower.follow();
       await (signal === undefined ? following : unlessAborted(following, signal));
-      return await this.#cache.read(name, () => this.#source.getEntry(own, { signal }));
+      return await this.#cache.read(name, () => runOutside(() => this.#source.getEntry(own, { signal })));
     }
     const { value, version, expiresAt } = found;
     return value && { value: Buffer.from(value), version, expiresAt: expiresAt && new Date(expiresAt) };
@@ -95,7 +98,9 @@ export class NearBucket extends BucketHandle {
 
   override async has(key: Bytes, options?: HasOptions): Promise<boolean> {
     const found = this.#find(key, options);
-    return found === undefined ? await this.#source.has(key, options) : found.value !== undefined;
+    return found === undefined
+      ? await runOutside(() => this.#source.has(key, options))
+      : found.value !== undefined;
   }
 
   protected override write<Name extends KeyCallName>(
@@ -114,6 +119,7 @@ export class NearBucket extends BucketHandle {
   ): Promise<Buffer> {
     checkBucketOptions('getOrSet', options);
     parseTtl(options);
+    this.rejectOuterCall();
     const own = copyToBuffer(key);
     const existing = await this.get(own, { signal: options?.signal });
     return existing ?? (await this.#invalidate(own, () => this.#source.getOrSet(own, compute, options)));
@@ -132,6 +138,7 @@ export class NearBucket extends BucketHandle {
     const bucket = {
       name: this.name,
       storeIdentity: this.storeIdentity,
+      storeLocation: this.storeLocation,
       clock: this.clock,
       transport: this.transport,
       getEntry: (key: Bytes, reading?: ReadOptions) => this.#source.getEntry(key, reading),

@@ -1,6 +1,8 @@
 /** One delivery in a worker: starts its job, runs the handler, and records the outcome. */
+
 import { invariant, QuoinError } from '../../base/errors.js';
 import { unlessAborted } from '../signals.js';
+import { runOutside, runTransactionCallback } from '../transactions/outer-calls.js';
 import type { Transaction } from '../transactions/types.js';
 import type { JobDeliveries } from './deliveries.js';
 import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
@@ -140,11 +142,12 @@ export class JobExecution<Value> {
     const { jobs, handler } = this.#handling;
     const { signal } = this.#interruption;
     const complete = <Result>(work?: (tx: Transaction) => Result | Promise<Result>): Promise<Result> => {
-      const completion = jobs.complete(attempt, (tx) => {
+      const runWork = (tx: Transaction): Promise<Result> => {
         this.#timeout?.throwIfAborted();
-        const result = work?.(tx) as Result | Promise<Result>;
-        return this.#timeout === undefined ? result : unlessAborted(Promise.resolve(result), this.#timeout);
-      });
+        const result = runTransactionCallback(jobs.bucket, () => work?.(tx) as Result | Promise<Result>);
+        return this.#timeout === undefined ? result : unlessAborted(result, this.#timeout);
+      };
+      const completion = runOutside(() => jobs.complete(attempt, runWork));
       this.#completion = completion;
       completion.catch(() => undefined);
       return completion;

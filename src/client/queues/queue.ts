@@ -7,6 +7,7 @@ import { JsonFormat } from '../json/json-format.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import { emitProcessWarning } from '../known-options.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
+import { requireSameStore } from '../transactions/same-store.js';
 import {
   checkStructureBucket,
   checkStructureName,
@@ -91,6 +92,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   }
 
   [JOIN_TRANSACTION](buffer: TransactionBuffer): TransactionQueue<Input> {
+    requireSameStore(buffer, this.#jobs.bucket, `queue '${this.name}'`);
     return {
       add: async (value, options) => {
         rejectOwnToken(options);
@@ -188,6 +190,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
 
   #withOptions(options: ChangeOptions | undefined): JobStore {
     checkBucketOptions('a queue', options);
+    this.#jobs.bucket.rejectOuterCall();
     return new JobStore(this.#jobs.bucket, this.name, this.#jobs.policy, options);
   }
 

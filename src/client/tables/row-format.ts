@@ -7,6 +7,7 @@
  * - a write keeps the top-level fields that its schema ignores in both the old and the new row, because newer code may have written
  *   them. It keeps no others.
  */
+
 import { invariant, QuoinError } from '../../base/errors.js';
 import { JsonFormat } from '../json/json-format.js';
 import type { JsonOptions } from '../json/options.js';
@@ -21,6 +22,7 @@ import {
   type RetainedFields,
   retainFields,
 } from '../json/values.js';
+import { runOutside } from '../transactions/outer-calls.js';
 import { type FieldPath, listFieldValues, mapFieldValues, removeField } from './field-paths.js';
 import {
   parseStoredFields,
@@ -303,7 +305,8 @@ export class RowFormat {
   /** Returns a stored row in today's form, as input for the schema. */
   async upgrade(bytes: Buffer): Promise<unknown> {
     const stored = parseStoredFields(bytes);
-    return this.options.upgrade === undefined ? stored : await this.options.upgrade(stored);
+    const { upgrade } = this.options;
+    return upgrade === undefined ? stored : await runOutside(() => upgrade(stored));
   }
 
   readsAs(stored: StoredFields, expected: object): Promise<boolean> {

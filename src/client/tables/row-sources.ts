@@ -56,11 +56,13 @@ export class BucketRowSource implements RowSource {
   }
 
   read(key: string, signal: AbortSignal | undefined): Promise<Entry | undefined> {
+    this.#bucket.rejectOuterCall();
     // A near cache could hide a row from its index, so reads pass it by.
     return this.#bucket.transport.call('getEntry', key, {}, signal);
   }
 
   async *listRows(scan: TableScan, keysOnly: boolean): ListedPages {
+    this.#bucket.rejectOuterCall();
     const query = toEntriesRequest({ ...toListing(scan), keysOnly });
     let cursor: string | undefined;
     do {
@@ -71,10 +73,12 @@ export class BucketRowSource implements RowSource {
   }
 
   followEntry(key: string, signal: AbortSignal | undefined): Promise<IndexPage | undefined> {
+    this.#bucket.rejectOuterCall();
     return this.#pages.fetchEntry(this.#bucket, key, signal);
   }
 
   async *followRange(scan: TableScan): AsyncIterable<IndexPage | ListedEntries> {
+    this.#bucket.rejectOuterCall();
     for await (const part of this.#pages.fetchRange(this.#bucket, scan))
       yield 'entries' in part ? part : this.#bucket.entries(toListing(part));
   }

@@ -15,19 +15,17 @@ import { isInRange, type KeyRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { checkSum } from '../bucket/arguments.js';
 import { type Bytes, copyToBuffer, type Entry, type KeyedEntry } from '../bucket/bucket.js';
-import { hasBucketTtl, LostExpiryError } from '../bucket/expiry.js';
 import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import type { CommandArg } from '../collections/collection-key.js';
 import type { CollectionCommand } from '../collections/command.js';
 import { looksLikeSummary } from '../json/summaries.js';
+import { type ChangedStep, checkChangedExpiries, mayLoseExpiry } from './changed-expiries.js';
 import { KeyReadAhead } from './read-ahead.js';
 import { fetchKeyVersion, replyAsEmpty, type TransactionSource } from './source.js';
 import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
 import type { TransactionEntry } from './types.js';
 
 const INTEGER = /^(0|-?[1-9]\d{0,18})$/;
-/** Bounds the reads of expiries that one run has in flight. */
-const EXPIRY_READS = 1000;
 
 interface UnreadWrite {
   readonly key: Buffer;
@@ -42,22 +40,16 @@ type CreateLastWrite = (hasFreeKey: boolean) => {
   readonly ttlMs: number | undefined;
 };
 
-interface BufferedKey extends TransactionStep {
+interface BufferedKey extends ChangedStep {
   fetched?: Promise<Entry | undefined>;
   /** Whether the run has looked at the key, or at its own write to it. */
   isSeen?: boolean;
-  /** The TTL that a change has replaced without naming another; `keep` is the stored expiry, if there is one. */
-  droppedTtlMs?: number | 'keep' | undefined;
   /** Resolves when all calls on the key so far have taken effect. */
   lastCall: Promise<unknown>;
 }
 
 const RESOLVED = Promise.resolve(undefined);
 const ignore = (): void => {};
-
-function mayLoseExpiry({ write, droppedTtlMs = 0 }: BufferedKey): boolean {
-  return droppedTtlMs !== 0 && typeof write === 'object' && write.ttlMs === undefined;
-}
 
 function explainReadAfterWrite(key: Buffer): QuoinError {
   return new QuoinError(
@@ -84,6 +76,7 @@ export class TransactionBuffer {
   readonly #lastWrites: CreateLastWrite[] = [];
   #lastInSequence: Promise<unknown> = Promise.resolve();
   #readAhead: KeyReadAhead | undefined;
+  #conditions: Map<object, Promise<void>> | undefined;
   #operations = 0;
   #isClosed = false;
 
@@ -324,6 +317,17 @@ export class TransactionBuffer {
     });
   }
 
+  /** Starts a check that must pass before the run may end, once for each `subject`. */
+  addCondition(subject: object, check: () => Promise<void>): void {
+    this.#conditions ??= new Map();
+    if (!this.#conditions.has(subject)) this.#conditions.set(subject, check());
+    this.#conditions.get(subject)?.catch(ignore);
+  }
+
+  async checkConditions(): Promise<void> {
+    if (this.#conditions !== undefined) await Promise.all([...this.#conditions.values()]);
+  }
+
   /** Makes all later calls throw. */
   close(): void {
     this.#isClosed = true;
@@ -336,27 +340,16 @@ export class TransactionBuffer {
     if (this.#calls.size > 0) await Promise.allSettled(this.#calls);
     // A function that was called without `await` continues once its read is answered. It must fail before the commit.
     await new Promise<void>(this.source.clock.runtime.defer);
+    if (this.#conditions !== undefined) await this.checkConditions();
     if (this.#failures.length > 0) throw this.#failures[0];
     const changed = [...this.#keys.values()].filter(mayLoseExpiry);
-    if (changed.length > 0) await this.#checkExpiries(changed);
+    if (changed.length > 0)
+      await checkChangedExpiries(this.source, changed, (step) => this.#readStoredExpiry(step), this.signal);
     this.#applyLastWrites();
   }
 
-  /** This waits for the end of the run, because a `touch` may follow the write. A range lists no expiries, so its keys are fetched. */
-  async #checkExpiries(changed: readonly BufferedKey[]): Promise<void> {
-    for (let at = 0; at < changed.length; at += EXPIRY_READS) {
-      const steps = changed.slice(at, at + EXPIRY_READS);
-      const expiring = await Promise.all(steps.map((step) => this.#hasDroppedExpiry(step)));
-      const lost = steps[expiring.indexOf(true)];
-      if (lost === undefined) continue;
-      if (await hasBucketTtl(this.source, this.signal)) return;
-      throw new LostExpiryError(lost.key);
-    }
-  }
-
-  async #hasDroppedExpiry(step: BufferedKey): Promise<boolean> {
-    if (step.droppedTtlMs !== 'keep') return true;
-    return !(await this.#isCollection(step)) && (await this.#fetch(step))?.expiresAt !== undefined;
+  async #readStoredExpiry(step: BufferedKey): Promise<Date | undefined> {
+    return (await this.#isCollection(step)) ? undefined : (await this.#fetch(step))?.expiresAt;
   }
 
   #enqueue<Result>(key: Bytes, call: (step: BufferedKey) => Promise<Result>): Promise<Result> {

@@ -59,6 +59,7 @@ export function openBufferedCollection(buffer: TransactionBuffer, key: Buffer): 
             options?.signal?.throwIfAborted();
             return buffer.readCollection(command, requests++ > 0);
           },
+          rejectOuterCall: () => undefined,
           delete: rejectWrite,
           waitUntilReady: rejectWrite,
         },

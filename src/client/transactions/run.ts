@@ -4,6 +4,7 @@
  *
  * Invariant: a result or an error of the callback reaches the caller only if its reads were all current at one moment.
  */
+
 import { invariant, QuoinError } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-range.js';
 import { computeSlot } from '../../base/slots.js';
@@ -17,14 +18,16 @@ import { defineProcessState } from '../timers.js';
 import { TransactionBuffer } from './buffer.js';
 import { ConflictQueue, type KeyReservation } from './conflict-queue.js';
 import { createTransactionHandle } from './handle.js';
-import { type BucketIdentity, hasEnclosingRun, isReadByEnclosingRun, TrackedRun } from './outer-writes.js';
+import { rejectOuterCall, runTransactionCallback } from './outer-calls.js';
+import { hasEnclosingRun, isReadByEnclosingRun, TrackedRun } from './outer-writes.js';
 import { RangeQueue } from './range-queue.js';
-import type { TransactionSource } from './source.js';
+import { ExemptSource, type TransactionSource } from './source.js';
 import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
+import { IS_OWN_WORK, type TransactionRunOptions } from './structures.js';
 import type { Transaction } from './types.js';
 
 const MAX_RUNS = 100;
-/** A callback may write through the outer handle once, as to create a missing key, and succeed at its next run. */
+/** A callback may write outside `tx` once, as to create a missing key, and succeed at its next run. */
 const MAX_SELF_CONFLICTS = 3;
 const MAX_BACKOFF_MS = 100;
 const MAX_NAMED_KEYS = 3;
@@ -34,13 +37,11 @@ const CONFLICT = Symbol('conflict');
 const getProcessState = defineProcessState(({ startTimer }) => ({
   keyQueue: new ConflictQueue(startTimer),
   rangeQueue: new RangeQueue(startTimer),
-  /** Tracking has a cost, so a process tracks only this many first runs, which shows a mistake in development, and all reruns. */
-  firstRunsToTrack: 100,
 }));
 
 export type TransactionWork<Result> = (tx: Transaction) => Result | Promise<Result>;
 
-export interface TransactionalBucket extends BucketIdentity, TransactionSource {
+export interface TransactionalBucket extends TransactionSource {
   /** Applies all steps atomically. Resolves to false if a key does not have the expected version. */
   commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
 }
@@ -60,7 +61,7 @@ function explainCrossSlot(steps: readonly TransactionStep[]): QuoinError {
 function explainSelfConflict(key: Buffer): QuoinError {
   return new QuoinError(
     'CONDITION_FAILED',
-    `the transaction conflicts with itself: its callback reads key ${quoteKeyText(key)}, and writes it through the outer handle or a nested transaction instead of tx; each run has applied that write`,
+    `the transaction conflicts with itself: its callback reads key ${quoteKeyText(key)}, and writes it through an outer handle instead of tx; each run has applied that write`,
     {
       key: toKeyText(key),
       remedy: 'Write through tx, and pass it to the functions that the callback calls.',
@@ -72,7 +73,7 @@ function explainSelfConflict(key: Buffer): QuoinError {
 class TransactionRunner<Result> {
   readonly #bucket: TransactionalBucket;
   readonly #work: TransactionWork<Result>;
-  readonly #options: ChangeOptions;
+  readonly #options: TransactionRunOptions;
   readonly #signal: AbortSignal;
   readonly #process: ReturnType<typeof getProcessState>;
   /** The keys that the latest run has read. */
@@ -82,7 +83,7 @@ class TransactionRunner<Result> {
   #writes: readonly Buffer[] = [];
   #reservation: KeyReservation | undefined;
   #rangeReservation: KeyReservation | undefined;
-  /** The latest run, if it was tracked. */
+  /** The latest run, unless it was the first. */
   #tracked: TrackedRun | undefined;
 
   constructor(bucket: TransactionalBucket, work: TransactionWork<Result>, options: ChangeOptions) {
@@ -156,9 +157,9 @@ class TransactionRunner<Result> {
   async #runOnce(isFirstRun: boolean): Promise<Result | typeof CONFLICT> {
     this.#signal.throwIfAborted();
     const { signal } = this.#options;
-    const buffer = new TransactionBuffer(this.#bucket, signal, isFirstRun);
-    const isTracked = !isFirstRun || this.#process.firstRunsToTrack-- > 0;
-    this.#tracked = isTracked ? new TrackedRun(this.#bucket, buffer) : undefined;
+    const buffer = new TransactionBuffer(new ExemptSource(this.#bucket), signal, isFirstRun);
+    // A first run has reserved nothing for which an outer write could wait.
+    this.#tracked = isFirstRun ? undefined : new TrackedRun(this.#bucket, buffer);
     let result: Result;
     try {
       result = await (this.#tracked?.track(() => this.#callWork(buffer)) ?? this.#callWork(buffer));
@@ -176,9 +177,19 @@ class TransactionRunner<Result> {
 
   async #callWork(buffer: TransactionBuffer): Promise<Result> {
     try {
-      const result = await this.#unlessAborted(Promise.resolve(this.#work(createTransactionHandle(buffer))));
+      const call = () => this.#work(createTransactionHandle(buffer));
+      const result = await this.#unlessAborted(
+        this.#options[IS_OWN_WORK] === true
+          ? Promise.resolve(call())
+          : runTransactionCallback(this.#bucket, call),
+      );
       await this.#unlessAborted(buffer.finish());
       return result;
+    } catch (error) {
+      buffer.close();
+      // A callback that has read the wrong store may have failed for that reason.
+      await this.#unlessAborted(buffer.checkConditions());
+      throw error;
     } finally {
       buffer.close();
       const { steps } = buffer;
@@ -249,5 +260,6 @@ export function runTransaction<Result>(
 ): Promise<Result> {
   checkBucketOptions('transaction', options);
   checkCallback('the work of a transaction', work);
+  rejectOuterCall(bucket);
   return new TransactionRunner(bucket, work, options).run();
 }

@@ -1,13 +1,15 @@
 /** What tables and queues share. Such a *structure* is a set of plain keys that transactions keep consistent. */
+
 import { invariant, QuoinError } from '../../base/errors.js';
 import type { Bucket, ChangeOptions } from '../bucket/bucket.js';
 import type { BucketTransport } from '../bucket/bucket-transport.js';
+import type { BucketIdentity } from '../bucket/identity.js';
 import type { CollectionCommandRunner } from '../collections/command.js';
 import type { LockQueues } from '../locks/lock-queue.js';
 import type { TransactionBuffer } from './buffer.js';
 import type { Transaction } from './types.js';
 
-export interface StructureBucket extends Bucket, CollectionCommandRunner {
+export interface StructureBucket extends Bucket, BucketIdentity, CollectionCommandRunner {
   readonly transport: BucketTransport;
   readonly lockQueues: LockQueues;
 }
@@ -16,6 +18,11 @@ export interface StructureBucket extends Bucket, CollectionCommandRunner {
 export const JOIN_TRANSACTION = Symbol('join a transaction');
 /** The property of a `tx` that holds its buffer. A `WeakMap` would keep each run alive until a full garbage collection. */
 export const TRANSACTION_BUFFER = Symbol('buffer');
+
+/** The option that marks a callback as the library's own, which may use the bucket's handles. */
+export const IS_OWN_WORK = Symbol("the library's own work");
+
+export type TransactionRunOptions = ChangeOptions & { readonly [IS_OWN_WORK]?: boolean };
 
 type BufferedTransaction = Transaction & { [TRANSACTION_BUFFER]?: TransactionBuffer };
 
@@ -78,14 +85,16 @@ export function transactOnBuffer<Result>(
   work: (buffer: TransactionBuffer, tx: Transaction) => Promise<Result>,
   { signal, token }: ChangeOptions = {},
 ): Promise<Result> {
-  return bucket.transaction(
-    (tx: BufferedTransaction) => {
-      const buffer = tx[TRANSACTION_BUFFER];
-      invariant(buffer !== undefined, 'each transaction has a buffer');
-      return work(buffer, tx);
-    },
-    { signal, ...(token !== undefined && { token }) },
-  );
+  const options: TransactionRunOptions = {
+    signal,
+    ...(token !== undefined && { token }),
+    [IS_OWN_WORK]: true,
+  };
+  return bucket.transaction((tx: BufferedTransaction) => {
+    const buffer = tx[TRANSACTION_BUFFER];
+    invariant(buffer !== undefined, 'each transaction has a buffer');
+    return work(buffer, tx);
+  }, options);
 }
 
 /** A token on a single write of a transaction would fence nothing. */

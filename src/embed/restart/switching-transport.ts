@@ -20,6 +20,7 @@ export function createSwitchingTransport(
     waitUntilReady: (...args) => select().waitUntilReady(...args),
     commit: (...args) => select().commit(...args),
     readTraits: (...args) => select().readTraits(...args),
+    readIdentity: (...args) => select().readIdentity(...args),
     listKeys: (...args) => select().listKeys(...args),
     listEntries: (...args) => select().listEntries(...args),
     readChanges: (...args) => select().readChanges(...args),

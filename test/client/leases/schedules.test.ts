@@ -301,3 +301,24 @@ test('a job follows its time zone', async () => {
   onTestFinished(() => job.stop());
   expect(job.next?.toISOString()).toBe(toTime(120));
 });
+
+test('a recorded time in the future is reported once, and the job runs again when the key is deleted', async () => {
+  const { bucket, minutes, errors, start } = await openSchedule(1000);
+  start();
+  await pass(2 * MINUTE_MS);
+  expect([minutes, errors]).toMatchObject([
+    [],
+    [{ key: 'tick:last', remedy: expect.stringContaining('delete') }],
+  ]);
+  await bucket.delete('tick:last');
+  await pass(MINUTE_MS);
+  expect([minutes, errors.length]).toEqual([[3], 1]);
+});
+
+test('a job cannot wait for its own lock, which other code may take', async () => {
+  const { bucket, errors, start } = await openSchedule();
+  start({}, () => bucket.lock('other:last', () => bucket.lock('tick:last', () => {})));
+  await pass(MINUTE_MS + 1000);
+  expect(errors).toMatchObject([{ code: 'WRONG_ARGUMENTS', key: 'tick:last' }]);
+  expect(await bucket.lock('tick:last', () => 'held')).toBe('held');
+});

@@ -32,6 +32,7 @@ export class SlowCluster implements BucketTransport {
   readonly clock = SYSTEM_CLOCK;
   readonly name = 'slow';
   readonly readTraits = unused;
+  readonly readIdentity = unused;
   /** All writes in their order. Versions count from 1. */
   readonly log: Written[] = [];
   reads = 0;

@@ -78,9 +78,9 @@ test('a nested transaction does not wait for the reservation of the outer one', 
   const seats = await createSeats(1);
   let runs = 0;
   const rows = await bucket.transaction(async (tx) => {
-    if (++runs === 2) await seats.set({ id: 2, show: 'a' });
+    if (++runs === 2) await bucket.outside(() => seats.set({ id: 2, show: 'a' }));
     const read = await collect(tx.table(seats).entries());
-    if (runs === 1) await seats.set({ id: 1, show: 'a' });
+    if (runs === 1) await bucket.outside(() => seats.set({ id: 1, show: 'a' }));
     return read;
   });
   expect([runs, rows.length]).toEqual([2, 3]);

@@ -1,4 +1,4 @@
-/** A value that is read, changed and written back keeps its expiry or rejects, and a TTL of 0 never means "for ever". */
+/** A value that is read, changed and written back keeps its expiry or rejects, and a TTL of 0 never means "forever". */
 import { describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import type { BucketHandle } from '../../../src/client/bucket/bucket-handle.js';

@@ -151,7 +151,7 @@ describe('a transaction', () => {
     const call = observe(
       bucket.transaction(async (tx) => {
         await tx.increment('k');
-        if (++runs < 9) await (runs % 2 === 0 ? bucket.increment('k') : interfere('k'));
+        if (++runs < 9) await (runs % 2 === 0 ? bucket.outside(() => bucket.increment('k')) : interfere('k'));
         return runs;
       }),
     );

@@ -11,7 +11,7 @@ import { TableWriter } from '../../../../src/client/tables/writer.js';
 import { TransactionBuffer } from '../../../../src/client/transactions/buffer.js';
 import { WorkerTransport } from '../../../../src/embed/worker-transport.js';
 import { HOUR_MS } from '../../../application/tours/tour.js';
-import { patchHidden, patchMethod } from '../../../patch.js';
+import { patchHidden, patchMethod, undoAll } from '../../../patch.js';
 import { changeOptions } from '../focus.js';
 import { aimAtTours, changeResult, ignoreOption } from './focus.js';
 
@@ -297,7 +297,11 @@ export const TABLE_TOUR_MUTATIONS = aimAtTours(
       [
         'table-reads-outside-its-transaction',
         "The reads of a table in a transaction miss the transaction's writes.",
-        () => patchHidden(BucketRowSource.prototype, 'join', (source) => source),
+        () =>
+          undoAll([
+            patchHidden(BucketRowSource.prototype, 'join', (source) => source),
+            patchHidden(BucketHandle.prototype, 'rejectOuterCall', () => undefined),
+          ]),
       ],
     ],
     'table limits': [

@@ -2,6 +2,7 @@
 import { BucketHandle } from '../../../../src/client/bucket/bucket-handle.js';
 import { JsonFormat } from '../../../../src/client/json/json-format.js';
 import { TransactionBuffer } from '../../../../src/client/transactions/buffer.js';
+import { runOutside } from '../../../../src/client/transactions/outer-calls.js';
 import { TrackedRun } from '../../../../src/client/transactions/outer-writes.js';
 import { changeLimits } from '../../../limits.js';
 import { patchHidden, patchMethod } from '../../../patch.js';
@@ -32,6 +33,14 @@ export const TRANSACTION_TOUR_MUTATIONS = aimAtTours(
       ],
     ],
     'outer writes': [
+      [
+        'forgotten-tx-goes-unnoticed',
+        'A call through the outer handle takes effect inside a transaction.',
+        () =>
+          patchHidden(BucketHandle.prototype, 'transaction', (_bucket, [work, options], next) =>
+            next([(tx: unknown) => runOutside(() => (work as (tx: unknown) => unknown)(tx)), options]),
+          ),
+      ],
       [
         'outer-write-goes-unnoticed',
         'A transaction that conflicts with its own outer write runs again and again.',
