@@ -10,7 +10,6 @@
  * Clients of all releases share these keys, so they cannot change.
  */
 import { QuoinError } from '../../base/errors.js';
-import { quoteKeyText } from '../bucket/key-errors.js';
 import { getOwnField, hasFields } from '../json/values.js';
 import { KnownOptions } from '../known-options.js';
 import { checkStructureName } from '../transactions/structures.js';
@@ -262,7 +261,7 @@ export class TableLayout {
     if (unknown !== undefined)
       throw new QuoinError(
         'NOT_SUPPORTED',
-        `table '${this.name}' requires the feature ${quoteKeyText(String(unknown))}, which this release does not know, so it cannot write the table`,
+        `table '${this.name}' requires the feature ${JSON.stringify(unknown)}, which this release does not know, so it cannot write the table`,
         { remedy: 'Upgrade the package quoin in this application.' },
       );
   }

@@ -136,7 +136,7 @@ async function migrateOrUndo(table: TableParts, held: ChangeOptions): Promise<vo
   }
 }
 
-/** Mends the entries that clients of 0.9 have left wrong, and then rejects if the schema has changed without a migration. */
+/** Repairs the entries that clients of 0.9 have left wrong, and then rejects if the schema has changed without a migration. */
 async function reviewRows(table: TableParts, catalog: TableCatalog, options: ChangeOptions): Promise<void> {
   const { layout, staleRows } = table;
   const { signal } = options;
@@ -150,7 +150,7 @@ async function reviewRows(table: TableParts, catalog: TableCatalog, options: Cha
         (await staleRows.findStaleField(id, bytes, layout.indexedFields)) !== undefined
       )
         staleId = id;
-    // Without an index nothing needs mending, so a sample does.
+    // Without an index nothing needs a repair, so a sample is enough.
     if (catalog.indexes.length === 0) break;
   }
   for (const index of indexes) await removeOutdatedNullEntries(table, index, options);

@@ -243,6 +243,23 @@ export class TableReader {
       yield page.map(({ key, keyBytes, value }) => ({ key: keyBytes, id: key.slice(length), bytes: value }));
   }
 
+  /** During a deploy, older code leaves out a field that this code reads with a default. `isNull()` must not select such a row. */
+  async #omitStaleNulls(
+    index: DeclaredIndex,
+    { bounded, scan }: RowRange,
+    page: FoundRow[],
+  ): Promise<FoundRow[]> {
+    const { staleRows } = this.#parts;
+    const fields = index.fields.slice(0, bounded.from);
+    const rows: FoundRow[] = [];
+    for (const row of page) {
+      const nulls = fields.filter((field) => toKeyScalar(row.stored?.[field]) === undefined);
+      if ((await staleRows.findStaleField(row.id, row.bytes, nulls)) === undefined) rows.push(row);
+      else await staleRows.checkFound(index, row.id, scan.signal);
+    }
+    return rows;
+  }
+
   async *#listIndexed(index: DeclaredIndex, base: string, range: RowRange): AsyncIterable<FoundRow[]> {
     const { bucket, staleRows } = this.#parts;
     // The loop of a transaction does not see the entries that it adds.
@@ -251,7 +268,8 @@ export class TableReader {
       for await (const page of this.#follower.followRange(index, range)) {
         const sampling = staleRows.checkFirstUse(index, range.scan.signal);
         if (sampling !== undefined) await sampling;
-        yield loop?.admit(page) ?? page;
+        const rows = range.nullField === undefined ? page : await this.#omitStaleNulls(index, range, page);
+        yield loop?.admit(rows) ?? rows;
       }
       await staleRows.checkFirstUse(index, range.scan.signal);
     } finally {

@@ -174,6 +174,6 @@ test('a table that requires an unknown feature can be read, but not written', as
     () => orders.dropIndex('byDay'),
     () => orders.drop(),
   ])
-    await expect(write()).rejects.toThrow("requires the feature 'later'");
+    await expect(write()).rejects.toThrow('requires the feature "later"');
   expect([await orders.index('byUser').count(), await listAll()]).toEqual([5, before]);
 });

@@ -94,7 +94,7 @@ test('prepare judges an index of 0.9 by the rows as its migration stores them', 
   expect(await orders.index('byUser').count()).toBe(1);
 });
 
-test('each prepare mends what 0.9 has written and deleted since, as after a rollback', async () => {
+test('each prepare repairs what 0.9 has written and deleted since, as after a rollback', async () => {
   const [old, orders] = [openOld(), openNew()];
   const where = { userId: 'ada', shippedAt: isNull() };
   const listOpen = async () => (await orders.index('byUser').page({ where })).rows.map(({ id }) => id);

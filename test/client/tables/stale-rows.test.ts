@@ -1,7 +1,7 @@
 /** A deploy that changes the schema or adds an index, and forgets the version. */
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import type { Bucket } from '../../../src/client/index.js';
+import { type Bucket, isNull } from '../../../src/client/index.js';
 import { beforeEachWithBucket, collect } from '../transactions/setup.js';
 
 const User = z.object({ id: z.int(), email: z.string() });
@@ -72,6 +72,15 @@ test('a row that older code writes during a deploy is no error, and the next pre
   expect((await open().index('byEmail').page()).rows).toHaveLength(2);
   await open().prepare();
   expect((await open().index('byEmail').get('ada'))?.id).toBe(1);
+});
+
+test('isNull does not select a row of older code that the new code reads with a value', async () => {
+  const Planned = User.extend({ plan: z.string().nullable().default('free') });
+  const users = bucket.table('users', Planned, { key, indexes: { byPlan: ['plan'] }, version: 2 });
+  await users.insert({ id: 1, email: 'ada', plan: null });
+  await bucket.table('users', User, { key }).insert({ id: 2, email: 'bob' });
+  const [byPlan, where] = [users.index('byPlan'), { plan: isNull() }];
+  expect([await byPlan.count(), (await byPlan.page({ where })).rows]).toMatchObject([2, [{ id: 1 }]]);
 });
 
 test('after a rollback, an index on a renamed field rejects until rewrite has run', async () => {
