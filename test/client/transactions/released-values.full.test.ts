@@ -1,4 +1,4 @@
-/** Whoever obeys the remedy of a refused write keeps the meaning of what the last release has stored. */
+/** A program that obeys the remedy of a refused write keeps the meaning of what the last release has stored. */
 import { createHash } from 'node:crypto';
 import { afterAll, expect, test } from 'vitest';
 import { z } from 'zod';
