@@ -34,7 +34,7 @@ export type * from './collections/types.js';
 export { InvalidValueError } from './json/invalid-value-error.js';
 export type * from './json/options.js';
 export type { StandardSchema } from './json/standard-schema.js';
-export { UrlQuoin as Quoin } from './lazy/url-quoin.js';
+export { openUrlQuoin as open, UrlQuoin as Quoin } from './lazy/url-quoin.js';
 export type {
   AcquiredLock,
   ElectionOptions,
@@ -47,7 +47,7 @@ export type {
   ScheduleOptions,
 } from './locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './near-cache/options.js';
-export { type OpenUrlOptions as OpenOptions, openUrl as open } from './open-url.js';
+export type { OpenUrlOptions as OpenOptions } from './open-url.js';
 export { PermanentJobError } from './queues/permanent-job-error.js';
 export type * from './queues/producer.js';
 export type * from './queues/types.js';
