@@ -34,7 +34,8 @@ export class CallbackScopes<Subject extends object> {
     try {
       const result = context.run([...enclosing, scope], callback);
       // A synchronous callback has ended before the microtasks that it has queued.
-      return typeof (result as PromiseLike<Result> | undefined)?.then === 'function' ? await result : result;
+      if (typeof (result as PromiseLike<Result> | undefined)?.then !== 'function') scope.subject = undefined;
+      return await result;
     } finally {
       scope.subject = undefined;
       this.#running--;
