@@ -110,7 +110,7 @@ const PUBLIC_FILES = {
     command-call stream-types types) discovery/(node-identity node-selector node-urls reachability seeds tunnels url-credentials)
     lazy/(base-quoin lazy-store process-hold substitution url-quoin)
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
-    near-caches options) queues/(permanent-job-error producer types) tables/types transactions/(outer-calls run step types) transport/(attempts
+    near-caches options) queues/(permanent-job-error producer types) tables/(lookups/conditions types) transactions/(outer-calls run step types) transport/(attempts
     call-dispatcher caller-clock http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader
     resp-transport single-request tls)`,
 };

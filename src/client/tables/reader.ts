@@ -11,7 +11,7 @@ import type { DeclaredIndex, StoredFields, TableLayout } from './layout.js';
 import { captureValues, parseRowRange, type RowRange, type UncheckedRowRange } from './range.js';
 import type { RowFormat } from './row-format.js';
 import type { RowSource } from './row-sources.js';
-import { type ParsedKey, parseKey, toKeyScalar } from './tuples.js';
+import { type ParsedKey, parseLookupKey, toKeyScalar } from './tuples.js';
 import type { RowEntry, RowPage } from './types.js';
 import type { TableParts } from './writer.js';
 
@@ -59,13 +59,13 @@ export class TableReader {
 
   async get(key: unknown, options: CallOptions | undefined): Promise<object | undefined> {
     checkBucketOptions('table.get', options);
-    return await this.#readRow(parseKey(this.#layout.key, key), options?.signal);
+    return await this.#readRow(parseLookupKey(this.#layout.key, key), options?.signal);
   }
 
   /** All keys are checked before the first is read. */
   async getMany(keys: Iterable<unknown>, options: CallOptions | undefined): Promise<(object | undefined)[]> {
     checkBucketOptions('table.getMany', options);
-    const parsed = toCheckedArray(keys).map((key) => parseKey(this.#layout.key, key));
+    const parsed = toCheckedArray(keys).map((key) => parseLookupKey(this.#layout.key, key));
     const rows: (object | undefined)[] = [];
     while (rows.length < parsed.length) {
       const batch = parsed.slice(rows.length, rows.length + CONCURRENT_READS);
@@ -97,7 +97,7 @@ export class TableReader {
       throw new QuoinError('WRONG_ARGUMENTS', `index '${index.name}' is not unique; read it with entries`);
     const [{ misses, staleRows }, signal] = [this.#parts, options?.signal];
     const base = this.#layout.toIndexPrefix(index.name);
-    const { values, encoded } = parseKey(index.fields, key);
+    const { values, encoded } = parseLookupKey(index.fields, key);
     let found = await this.#follower.findRow(index, base + encoded, signal);
     if (found === undefined) {
       // Only a miss can be the fault of a stale row.

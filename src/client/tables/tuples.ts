@@ -135,7 +135,7 @@ export interface ParsedKey {
 }
 
 /** Parses an argument that has a value for each field. */
-export function parseKey(fields: readonly string[], key: unknown): ParsedKey {
+export function parseLookupKey(fields: readonly string[], key: unknown): ParsedKey {
   const values: unknown[] = Array.isArray(key) ? [...(key as unknown[])] : [key];
   if (values.length === fields.length) return { values, encoded: encodeArgument('the key', values) };
   throw new QuoinError('WRONG_ARGUMENTS', `the key must have the values of [${fields.join(', ')}]`);

@@ -44,7 +44,7 @@ export type RowTtl = number | 'keep' | undefined;
 export type RowChanges = ((row: object) => unknown) | StoredFields;
 
 export interface TableParts {
-  readonly bucket: StructureBucket & { readonly storeIdentity: object };
+  readonly bucket: StructureBucket;
   readonly layout: TableLayout;
   readonly format: RowFormat;
   readonly catalogs: CatalogCache;
@@ -92,7 +92,7 @@ export async function readStoredCatalog(
 
 /** Its calls must follow each other, except for reads. */
 export class TableWriter {
-  readonly #bucket: TableParts['bucket'];
+  readonly #bucket: StructureBucket;
   readonly #layout: TableLayout;
   readonly #format: RowFormat;
   readonly #catalogs: CatalogCache;

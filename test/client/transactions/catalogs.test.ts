@@ -19,7 +19,7 @@ beforeEachWithBucket('an embedded node', (opened) => {
 });
 
 test("a table that joins a transaction of another store maintains that store's indexes", async () => {
-  const users = bucket.table('users', User, { key: ['id'], indexes: { byName: ['name'] } });
+  const users = bucket.table('users', User, { key: ['id'] });
   const others = otherStore.table('users', User, { key: ['id'], indexes: { byTeam: ['team'] } });
   await users.prepare();
   await others.prepare();

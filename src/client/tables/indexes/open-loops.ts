@@ -6,15 +6,11 @@
  * recent removals when a page that was read before the commit brings it.
  */
 import { isInRange, type KeyRange, restOfRange } from '../../../base/key-range.js';
+import type { BucketIdentity } from '../../bucket/identity.js';
 import type { TableScan } from '../index-pages.js';
 
 /** At least this many characters of the latest removed keys are kept, which covers the commits in flight. */
 const RECENT_KEY_CHARACTERS = 1 << 20;
-
-interface LoopOwner {
-  readonly name: string;
-  readonly storeIdentity: object;
-}
 
 interface StoreMoves {
   /** The loops by their bucket and index. The references are weak, because an application may abandon an iterator. */
@@ -26,7 +22,7 @@ interface StoreMoves {
 
 const STORE_MOVES = new WeakMap<object, StoreMoves>();
 
-function getMoves({ storeIdentity }: LoopOwner): StoreMoves {
+function getMoves({ storeIdentity }: BucketIdentity): StoreMoves {
   let moves = STORE_MOVES.get(storeIdentity);
   if (moves === undefined) {
     moves = { loops: new Map(), recent: new Set(), earlier: new Set(), recentCharacters: 0 };
@@ -36,7 +32,7 @@ function getMoves({ storeIdentity }: LoopOwner): StoreMoves {
 }
 
 /** `base` is what the keys of the index begin with. */
-export function reportRemovedEntry(bucket: LoopOwner, base: string, key: string, id: string): void {
+export function reportRemovedEntry(bucket: BucketIdentity, base: string, key: string, id: string): void {
   const moves = getMoves(bucket);
   moves.recentCharacters += key.length;
   if (moves.recentCharacters > RECENT_KEY_CHARACTERS)
@@ -59,7 +55,7 @@ export class IndexLoop {
   readonly #movedIds = new Set<string>();
   #passed: KeyRange | undefined;
 
-  constructor(bucket: LoopOwner, base: string, scan: TableScan) {
+  constructor(bucket: BucketIdentity, base: string, scan: TableScan) {
     this.#moves = getMoves(bucket);
     this.#name = `${bucket.name} ${base}`;
     this.#scan = scan;
