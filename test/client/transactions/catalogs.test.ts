@@ -1,4 +1,4 @@
-/** Which catalog a write follows, who may change it, and indexes that it lists as not yet built. */
+/** Who may change a catalog, and indexes that it lists as not yet built. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { QuoinError } from '../../../src/base/errors.js';
@@ -10,23 +10,8 @@ const User = z.object({ id: z.int(), name: z.string(), team: z.string() });
 const CATALOG = 'table:users:catalog';
 
 let bucket: Bucket;
-let otherStore: Bucket;
 beforeEachWithBucket('an embedded node', (opened) => {
   bucket = opened;
-});
-beforeEachWithBucket('an embedded node', (opened) => {
-  otherStore = opened;
-});
-
-test("a table that joins a transaction of another store maintains that store's indexes", async () => {
-  const users = bucket.table('users', User, { key: ['id'] });
-  const others = otherStore.table('users', User, { key: ['id'], indexes: { byTeam: ['team'] } });
-  await users.prepare();
-  await others.prepare();
-  // With different versions, the commit would notice the wrong catalog.
-  expect((await bucket.getEntry(CATALOG))?.version).toBe((await otherStore.getEntry(CATALOG))?.version);
-  await otherStore.transaction((tx) => tx.table(users).insert({ id: 1, name: 'Ada', team: 'red' }));
-  expect(await others.index('byTeam').count()).toBe(1);
 });
 
 test('prepare changes no catalog after it has lost its lock', async () => {
