@@ -10,7 +10,7 @@ import type { TableCatalog, TableLayout } from './layout.js';
 
 export class CatalogCache {
   readonly #layout: TableLayout;
-  /** A table may join the transaction of another store, where the same version means something else. */
+  /** A table outlives the reset of a test store, after which the same version means something else. */
   #last:
     | { readonly storeIdentity: object; readonly entry: Entry; readonly catalog: TableCatalog }
     | undefined;
