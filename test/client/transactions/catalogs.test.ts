@@ -1,4 +1,4 @@
-/** Who may change a catalog, and indexes that it lists as not yet built. */
+/** Changes of a catalog need its lock, and writers respect an index that it lists as not yet built. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { QuoinError } from '../../../src/base/errors.js';
