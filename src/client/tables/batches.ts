@@ -7,10 +7,12 @@ import { toCheckedArray } from '../collections/command-arguments.js';
 import { transactOnBuffer } from '../transactions/structures.js';
 import type { TransactionEntry } from '../transactions/types.js';
 import { groupIntoBatches } from './index-pages.js';
+import type { TableParts } from './parts.js';
 import type { EncodedRow } from './row-format.js';
-import { quoteTuple } from './tuples.js';
+import { isUnindexable, quoteTuple } from './tuples.js';
 import type { RowWriteOptions } from './types.js';
-import { isUnindexable, type RowTtl, type TableParts, TableWriter } from './writer.js';
+import { TableWriter } from './writer.js';
+import type { RowTtl } from './writes/stage.js';
 
 export const BATCH_ROWS = 100;
 /** Bounds the encodings in flight, and the time for which they hold the event loop. */

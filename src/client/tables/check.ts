@@ -5,9 +5,10 @@
  */
 import { walkRows } from './batches.js';
 import { type IndexDefinition, mustBeUnique, parseStoredFields, type StoredFields } from './layout.js';
-import { decodeRowKey } from './tuples.js';
+import { readStoredCatalog, type TableParts } from './parts.js';
+import { decodeRowKey, ignoreUnindexable } from './tuples.js';
 import type { RowSample, TableCheck } from './types.js';
-import { ignoreUnindexable, readStoredCatalog, type TableParts, type TableWriter } from './writer.js';
+import type { TableWriter } from './writer.js';
 
 type RowFault = keyof TableCheck['samples'];
 

@@ -13,7 +13,7 @@ import { QuoinError } from '../../base/errors.js';
 import { getOwnField, hasFields } from '../json/values.js';
 import { KnownOptions } from '../known-options.js';
 import { checkStructureName } from '../transactions/structures.js';
-import { encodeIndexTuple, encodeTuple, toKeyScalar } from './tuples.js';
+import { encodeIndexTuple, encodeTuple, quoteTuple, toKeyScalar } from './tuples.js';
 import type { TableOptions, TableShape } from './types.js';
 
 export type StoredFields = Readonly<Record<string, unknown>>;
@@ -201,6 +201,15 @@ export class TableLayout {
 
   toId(row: StoredFields): string {
     return encodeTuple(this.key.map((field) => row[field]));
+  }
+
+  /** Throws WRONG_ARGUMENTS if a change has given a row another primary key. */
+  checkSameId(id: string, changedId: string): void {
+    if (changedId !== id)
+      throw new QuoinError(
+        'WRONG_ARGUMENTS',
+        `the primary key of row ${quoteTuple(id)} of table '${this.name}' cannot change; delete the row and set another`,
+      );
   }
 
   toIndexPrefix(name: string): string {

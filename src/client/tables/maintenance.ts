@@ -35,9 +35,10 @@ import {
   TableLayout,
   toListedIndex,
 } from './layout.js';
+import { readStoredCatalog, type TableParts } from './parts.js';
 import { checkMigration } from './preview.js';
 import { MarkRepair } from './repair.js';
-import { readStoredCatalog, type TableParts, TableWriter } from './writer.js';
+import { TableWriter } from './writer.js';
 
 /** `drop` gives up on a table that has new rows after each of this many walks. */
 const MAX_CLEARS = 10;

@@ -14,11 +14,11 @@ import { walkRows } from './batches.js';
 import { inspectRows, RowTally } from './check.js';
 import { parseStoredFields } from './layout.js';
 import { compareFields, FieldMoves } from './lost-fields.js';
+import { readStoredCatalog, type TableParts } from './parts.js';
 import { type EncodedRow, toRowBytes } from './row-format.js';
 import { HiddenFieldTally, listHiddenFields } from './row-repair.js';
-import { quoteTuple } from './tuples.js';
+import { ignoreUnindexable, quoteTuple } from './tuples.js';
 import type { MigrationPreview } from './types.js';
-import { ignoreUnindexable, readStoredCatalog, type TableParts } from './writer.js';
 
 /** Rows that use their fields as a map would otherwise make the report as large as the table. */
 const MAX_LOST_FIELDS = 100;

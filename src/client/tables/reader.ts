@@ -8,12 +8,12 @@ import { isThenable } from '../json/values.js';
 import { type FoundRow, IndexFollower } from './indexes/follower.js';
 import { IndexLoop } from './indexes/open-loops.js';
 import type { DeclaredIndex, StoredFields, TableLayout } from './layout.js';
+import type { TableParts } from './parts.js';
 import { captureValues, parseRowRange, type RowRange, type UncheckedRowRange } from './range.js';
 import type { RowFormat } from './row-format.js';
 import type { RowSource } from './row-sources.js';
 import { type ParsedKey, parseLookupKey, toKeyScalar } from './tuples.js';
 import type { RowEntry, RowPage } from './types.js';
-import type { TableParts } from './writer.js';
 
 interface RowQuery {
   readonly index: DeclaredIndex | undefined;

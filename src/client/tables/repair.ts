@@ -13,7 +13,9 @@ import { BATCH_ROWS, listRowIds, visitRows } from './batches.js';
 import { groupIntoBatches } from './index-pages.js';
 import type { TableCatalog } from './layout.js';
 import { parseMark, toMarkBytes } from './marks.js';
-import { isUnindexable, type TableParts, TableWriter } from './writer.js';
+import type { TableParts } from './parts.js';
+import { isUnindexable } from './tuples.js';
+import { TableWriter } from './writer.js';
 
 function concernsOneRow(error: unknown): boolean {
   return (

@@ -8,6 +8,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
 import { getTypeTag } from '../json/values.js';
 
 type Scalar = string | number | boolean;
@@ -121,6 +122,15 @@ export function checkKeyLength(subject: string, bytes: number): void {
     throw new QuoinError('KEY_TOO_LARGE', `${subject} is longer than a key of ${LIMITS.maxKeyBytes} bytes`, {
       remedy: 'Limit the length of the value before the call.',
     });
+}
+
+/** A row that is older than an index may have values that no key can hold: too long ones, or malformed text. */
+export function isUnindexable(error: unknown): error is QuoinError {
+  return hasErrorCode(error, 'KEY_TOO_LARGE', 'WRONG_ARGUMENTS');
+}
+
+export function ignoreUnindexable(error: unknown): undefined {
+  if (!isUnindexable(error)) throw error;
 }
 
 /** Encodes values of a lookup. Long text is rejected before it is escaped, because it may come from a request. */

@@ -23,8 +23,9 @@ import {
   tryParseFields,
 } from '../layout.js';
 import { peekEntry } from '../lookups/peek.js';
-import { hasNullAt, NULL_PART, quoteTuple } from '../tuples.js';
-import { ignoreUnindexable, type TableParts, TableWriter } from '../writer.js';
+import type { TableParts } from '../parts.js';
+import { hasNullAt, ignoreUnindexable, NULL_PART, quoteTuple } from '../tuples.js';
+import { TableWriter } from '../writer.js';
 
 export interface StoredRow {
   readonly id: string;
