@@ -143,6 +143,11 @@ const isNumeric = (value: unknown): boolean => typeof value === 'number' || type
 const mayBeQuantity = (stored: string | number): boolean =>
   typeof stored === 'number' || stored.length <= MAX_QUANTITY_LENGTH;
 
+/** The bytes of a digest are numbers too. */
+function hasQuantity(value: unknown, path: PartPath): boolean {
+  return isNumeric(getPart(value, path)) && !ArrayBuffer.isView(getPart(value, path.slice(0, -1)));
+}
+
 function mayBeSecret({ stored, read, hiddenLength }: HiddenValue): boolean {
   if (typeof stored === 'number' && !Number.isInteger(stored)) return false;
   return hiddenLength >= MIN_SECRET_LENGTH && !(isNumeric(read) && mayBeQuantity(stored));
@@ -164,7 +169,7 @@ function* isSecret(
   const other = yield* probe.parse(createInput());
   if (other === undefined) return !mayBeRejected;
   const changed = findDifferingPath(whole.value, other);
-  if (changed !== undefined && mayBeQuantity(stored) && isNumeric(getPart(other, changed))) return false;
+  if (changed !== undefined && mayBeQuantity(stored) && hasQuantity(other, changed)) return false;
   if (isInInstance) return changed !== undefined;
   return listHiddenValues(createInput(), other).some((one) => String(one.path) === String(path));
 }

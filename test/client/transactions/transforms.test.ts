@@ -103,6 +103,7 @@ describe('a secret', () => {
     ['an asynchronous hash', z.string().transform(async (text) => hash(text)), 'sesame'],
     ['a hash that its schema rejects', z.string().length(6).transform(hash), 'sesame'],
     ['a hash of a number', z.int().transform(hash), 4242],
+    ['a hash in bytes', z.string().transform((text) => Buffer.from(hash(text), 'hex')), 'sesame'],
     ['a hash in an array', z.array(z.object({ hashed })), [{ hashed: 'sesame' }]],
     ['a mask that its schema rejects', z.string().length(16).pipe(masked), '4242424242424242'],
     ['a flag', z.object({ pin: z.int() }).transform(() => ({ hasPin: true })), { pin: 4242 }],
