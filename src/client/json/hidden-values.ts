@@ -25,8 +25,8 @@ interface HiddenValue {
   readonly stored: string | number;
   /** What a read has at the same path. */
   readonly read: unknown;
-  /** The number of letters and digits that no read shows. */
-  readonly hiddenLength: number;
+  /** Its words that no read shows. */
+  readonly words: readonly string[];
   /** Whether it has gone into an instance, which may keep it in a private field. */
   readonly isInInstance: boolean;
 }
@@ -39,6 +39,8 @@ const MIN_SECRET_LENGTH = 3;
 const MAX_QUANTITY_LENGTH = 8;
 /** An instance that has such a long text in a public field may have digested its value. */
 const MIN_DIGEST_LENGTH = 16;
+/** Each costs a validation of the whole value. */
+const MAX_ALTERED_WORDS = 8;
 /** Such as `payment.succeeded` or `404`. A text with more digits may have a checksum, which would make it look like one of a few. */
 const NAME = /^(?=.{0,40}$)\D*(\d\D*){0,3}$/;
 
@@ -104,11 +106,11 @@ function listHiddenValues(input: unknown, output: unknown): HiddenValue[] {
       if (isOtherForm(stored, read)) return;
       const shown = wordsByScope.get(scope) ?? countWords(scope);
       wordsByScope.set(scope, shown);
-      let hiddenLength = 0;
+      const words: string[] = [];
       // A list may have lost its duplicates, while a mask may show one of several equal groups of digits.
       for (const [word, count] of countWords(stored))
-        if ((Array.isArray(read) ? 1 : count) > (shown.get(word) ?? 0)) hiddenLength += word.length;
-      if (hiddenLength > 0) hidden.push({ path, stored, read, hiddenLength, isInInstance });
+        if ((Array.isArray(read) ? 1 : count) > (shown.get(word) ?? 0)) words.push(word);
+      if (words.length > 0) hidden.push({ path, stored, read, words, isInInstance });
       return;
     }
     if (!Array.isArray(stored) && !hasFields(stored)) return;
@@ -128,15 +130,25 @@ function listHiddenValues(input: unknown, output: unknown): HiddenValue[] {
   return hidden;
 }
 
-/** Returns another value of the same length and kind of characters, which a schema for any token accepts too. */
-function alterValue(stored: string | number): string | number {
-  const alter = (character: string): string => {
+/** Returns another word of the same length and kind of characters, which a schema for any token accepts too. */
+function alterWord(word: string): string {
+  return word.replaceAll(/\S(?=.{0,2}$)/gu, (character) => {
     const [first, second] = /\d/.test(character) ? '12' : /[A-Z]/.test(character) ? 'AB' : 'ab';
     return character === first ? second! : first!;
-  };
+  });
+}
+
+/** Each result differs in one hidden word, because a schema may prescribe the others, such as the domain of an address. */
+function listAlterations({ stored, words }: HiddenValue): (string | number)[] {
   const text = String(stored);
-  const altered = text.slice(0, -3) + text.slice(-3).replaceAll(/[\p{L}\p{N}]/gu, alter);
-  return typeof stored === 'number' ? Number(altered) : altered;
+  const altered = text
+    .matchAll(WORD)
+    .filter(([word]) => splitWords(word).some((part) => words.includes(part)))
+    .take(MAX_ALTERED_WORDS)
+    .map(({ 0: word, index }) => text.slice(0, index) + alterWord(word) + text.slice(index + word.length))
+    .toArray();
+  if (altered.length === 0) altered.push(alterWord(text));
+  return typeof stored === 'number' ? altered.map(Number) : altered;
 }
 
 const isNumeric = (value: unknown): boolean => typeof value === 'number' || typeof value === 'bigint';
@@ -148,9 +160,9 @@ function hasQuantity(value: unknown, path: PartPath): boolean {
   return isNumeric(getPart(value, path)) && !ArrayBuffer.isView(getPart(value, path.slice(0, -1)));
 }
 
-function mayBeSecret({ stored, read, hiddenLength }: HiddenValue): boolean {
+function mayBeSecret({ stored, read, words }: HiddenValue): boolean {
   if (typeof stored === 'number' && !Number.isInteger(stored)) return false;
-  return hiddenLength >= MIN_SECRET_LENGTH && !(isNumeric(read) && mayBeQuantity(stored));
+  return words.join('').length >= MIN_SECRET_LENGTH && !(isNumeric(read) && mayBeQuantity(stored));
 }
 
 /**
@@ -158,20 +170,24 @@ function mayBeSecret({ stored, read, hiddenLength }: HiddenValue): boolean {
  * schema hides only a few values, makes a number in another field of it, or gives it to an instance that keeps it out of sight.
  */
 function* isSecret(
-  { path, stored, isInInstance }: HiddenValue,
+  suspect: HiddenValue,
   copies: readonly PartPath[],
   whole: { readonly stored: unknown; readonly value: unknown },
   probe: SchemaProbe,
 ): Probing<boolean> {
-  const mayBeRejected = isInInstance || NAME.test(String(stored));
+  const { path, stored, words, isInInstance } = suspect;
+  const mayBeRejected = isInInstance || NAME.test(words.join(' '));
   if (!mayBeRejected && !mayBeQuantity(stored)) return true;
-  const createInput = () => replaceParts(whole.stored, copies, () => alterValue(stored));
-  const other = yield* probe.parse(createInput());
-  if (other === undefined) return !mayBeRejected;
-  const changed = findDifferingPath(whole.value, other);
-  if (changed !== undefined && mayBeQuantity(stored) && hasQuantity(other, changed)) return false;
-  if (isInInstance) return changed !== undefined;
-  return listHiddenValues(createInput(), other).some((one) => String(one.path) === String(path));
+  for (const altered of listAlterations(suspect)) {
+    const createInput = () => replaceParts(whole.stored, copies, () => altered);
+    const other = yield* probe.parse(createInput());
+    if (other === undefined) continue;
+    const changed = findDifferingPath(whole.value, other);
+    if (changed !== undefined && mayBeQuantity(stored) && hasQuantity(other, changed)) return false;
+    if (isInInstance) return changed !== undefined;
+    return listHiddenValues(createInput(), other).some((one) => String(one.path) === String(path));
+  }
+  return !mayBeRejected;
 }
 
 function listSingleValues(json: unknown): unknown[] {

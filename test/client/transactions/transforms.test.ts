@@ -103,6 +103,11 @@ describe('a secret', () => {
     ['an asynchronous hash', z.string().transform(async (text) => hash(text)), 'sesame'],
     ['a hash that its schema rejects', z.string().length(6).transform(hash), 'sesame'],
     ['a hash of a number', z.int().transform(hash), 4242],
+    [
+      'a hash of an address with a fixed domain',
+      z.email().endsWith('@example.com').transform(hash),
+      'sesame@example.com',
+    ],
     ['a hash in bytes', z.string().transform((text) => Buffer.from(hash(text), 'hex')), 'sesame'],
     ['a hash in an array', z.array(z.object({ hashed })), [{ hashed: 'sesame' }]],
     ['a mask that its schema rejects', z.string().length(16).pipe(masked), '4242424242424242'],
@@ -212,6 +217,14 @@ describe('an ordinary schema', () => {
       'converts into another field',
       z.object({ minutes: z.int() }).transform(({ minutes }) => ({ ms: minutes * 60_000 })),
       { minutes: 1440 },
+    ],
+    [
+      'removes a fixed prefix',
+      z
+        .string()
+        .startsWith('user_')
+        .transform((text) => text.slice(5)),
+      'user_4711',
     ],
     ['rounds', z.number().transform(Math.round), 1234.5678],
     ['makes a slug', z.string().slugify(), 'Hello, Wörld'],
