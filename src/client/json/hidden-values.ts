@@ -32,6 +32,8 @@ interface HiddenValue {
 }
 
 const WORD = /[\p{L}\p{N}]+/gu;
+/** Finds four symbols that are not the separators of a list. */
+const SYMBOLS = /^(?:[^[\p{P}\p{S}]--[,;\|]]*[[\p{P}\p{S}]--[,;\|]]){4}/v;
 const BOOLEAN_TEXT = /^(true|false|yes|no|y|n|on|off|enabled|disabled|0|1)$/i;
 /** The security code of a card has three digits. */
 const MIN_SECRET_LENGTH = 3;
@@ -44,7 +46,15 @@ const MAX_ALTERED_WORDS = 8;
 /** Such as `payment.succeeded` or `404`. A text with more digits may have a checksum, which would make it look like one of a few. */
 const NAME = /^(?=.{0,40}$)\D*(\d\D*){0,3}$/;
 
-const splitWords = (text: string): string[] => text.normalize('NFKC').toLowerCase().match(WORD) ?? [];
+function splitWords(text: string): string[] {
+  const folded = text.normalize('NFKC').toLowerCase();
+  const words = folded.match(WORD) ?? [];
+  // A password may have hardly any letters or digits.
+  const isSymbolic =
+    words.length < MIN_SECRET_LENGTH && words.join('').length < MIN_SECRET_LENGTH && SYMBOLS.test(folded);
+  return isSymbolic ? [folded.trim()] : words;
+}
+
 const toDigits = (value: number): string => value.toExponential(12).split('e')[0]!;
 
 function countWords(value: unknown, counts: WordCounts = new Map(), seen = new Set<object>()): WordCounts {

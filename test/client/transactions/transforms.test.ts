@@ -103,6 +103,7 @@ describe('a secret', () => {
     ['an asynchronous hash', z.string().transform(async (text) => hash(text)), 'sesame'],
     ['a hash that its schema rejects', z.string().length(6).transform(hash), 'sesame'],
     ['a hash of a number', z.int().transform(hash), 4242],
+    ['a hash of symbols', hashed, '!@#$%^&*1'],
     [
       'a hash of an address with a fixed domain',
       z.email().endsWith('@example.com').transform(hash),
@@ -225,6 +226,11 @@ describe('an ordinary schema', () => {
         .startsWith('user_')
         .transform((text) => text.slice(5)),
       'user_4711',
+    ],
+    [
+      'renames a field of symbols',
+      z.object({ a: z.string() }).transform(({ a }) => ({ b: a })),
+      { a: '?!?!?!' },
     ],
     ['rounds', z.number().transform(Math.round), 1234.5678],
     ['makes a slug', z.string().slugify(), 'Hello, Wörld'],
