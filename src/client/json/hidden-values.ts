@@ -224,9 +224,9 @@ export function* replaceHiddenValues(
   let hidden = listHiddenValues(stored, value);
   if (hidden.length > 0 && replaced !== undefined) {
     // An `upgrade` may have moved the value, or changed its case.
-    const toWords = (part: unknown): string => splitWords(String(part)).join();
-    const known = new Set(listSingleValues(replaced).map(toWords));
-    hidden = hidden.filter((one) => !known.has(toWords(one.stored)));
+    const fold = (part: unknown): string => String(part).trim().toLowerCase();
+    const known = new Set(listSingleValues(replaced).map(fold));
+    hidden = hidden.filter((one) => !known.has(fold(one.stored)));
   }
   if (hidden.length === 0) return { stored };
   const toOutput = (path: PartPath): unknown => getPart(value, path);

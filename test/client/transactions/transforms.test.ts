@@ -170,7 +170,7 @@ describe('a secret', () => {
     const table = bucket.table('t', Row, { key, version: 2 });
     await table.prepare();
     expect(await table.update(1, { count: 1 })).toEqual({ id: 1, field: hash('sesame'), count: 1 });
-    for (const field of ['another', 'sesame-1'])
+    for (const field of ['another', 'sesame-1', 'sesame!'])
       await expect(table.update(1, { field })).rejects.toThrow('as it was given');
   });
 });
