@@ -22,7 +22,7 @@ import { isSamePlainData, sharesObject, tryCopyPlainData } from './plain-data.js
 import { CODEC_REMEDY, stringifyPlain } from './plain-json.js';
 import { type Probing, runProbing, type SchemaProbe, waitFor } from './probes.js';
 import { formatSchemaIssues, type SchemaOutcome, type StandardSchema } from './standard-schema.js';
-import { alignWithOutput, findDifferingPath, type RetainedFields } from './values.js';
+import { alignWithOutput, copyPlainData, findDifferingPath, type RetainedFields } from './values.js';
 
 const OPTIONS = new KnownOptions<JsonOptions>('json', { codec: true, upgrade: true, onInvalid: true });
 const PLAIN_JSON: TextCodec = {
@@ -297,6 +297,13 @@ export class JsonFormat<Input, Output> {
       if (typeof encoded !== 'string') return encoded;
       firstProblem ??= encoded;
     }
+    const parseAgain = () => this.#tryParse(copyPlainData(candidates[0]!()));
+    const varying = findDifferingPath(yield* parseAgain(), yield* parseAgain());
+    if (varying !== undefined)
+      throw this.toTransformError(
+        key,
+        `the schema makes something else of ${nameField(varying.join('.'))} at each read, as a salted hash does`,
+      );
     throw this.#toWriteError(key, `it could not be read back: ${firstProblem}`, this.#remedy);
   }
 

@@ -158,6 +158,15 @@ describe('a secret', () => {
     expect([await readStore(), await bucket.list('list').at(0)].join()).not.toContain('4111');
   });
 
+  test('behind a salted hash is refused with the remedy for transforms', async () => {
+    const salted = z.string().transform((text) => hash(text + crypto.randomUUID()));
+    for (const write of listWrites(salted, 'sesame'))
+      await expect(write()).rejects.toMatchObject({
+        message: expect.stringContaining('the field field at each read'),
+        remedy: expect.stringContaining('Convert the value before you write it'),
+      });
+  });
+
   test('that is stored already holds up no update of fields and no migration, but a new one does', async () => {
     await openRaw().setMany([{ id: 1, field: 'sesame' }, { id: 2 }]);
     const Row = toRow(hashed.optional());
