@@ -15,7 +15,7 @@ import {
 } from './probes.js';
 import { findDifferingPath, getOwnField, getTypeTag, hasFields } from './values.js';
 
-/** The elements of an array share a schema, so the first few stand for all when they are probed one by one. */
+/** The elements of an array or a large record share a schema, so a few stand for all when they are probed one by one. */
 const PROBED_ELEMENTS = 2;
 
 /** Returns undefined unless both values are arrays, or both have fields. */
@@ -46,6 +46,19 @@ function* listConvertedPaths(
   }
 }
 
+/** Groups paths by their step at `depth`. A later element is kept only if it converts a field that the earlier ones do not. */
+function selectChildren(converted: readonly PartPath[], depth: number): [string | number, PartPath[]][] {
+  const children = [...Map.groupBy(converted, (path) => path[depth]!)];
+  if (typeof children[0]![0] === 'string' && children.length <= MAX_PROBES) return children;
+  const fields = new Set<string>();
+  const selected = children.filter(([, paths], at) => {
+    const known = fields.size;
+    for (const path of paths) fields.add(toFieldName(path.slice(depth + 1)));
+    return at < PROBED_ELEMENTS || fields.size > known;
+  });
+  return selected.slice(0, MAX_PROBES);
+}
+
 /**
  * Returns the name of such a field, or undefined. It first writes back the whole value. If the schema rejects that, a caller would
  * correct the rejected parts and overlook the others, so each part is then written back by itself.
@@ -66,9 +79,7 @@ export function* findConversion(
       );
       if (changed !== undefined) return toFieldName(changed);
     } else if (converted[0]!.length > path.length) {
-      const children = [...Map.groupBy(converted, (inner) => inner[path.length]!)];
-      const limit = typeof children[0]![0] === 'number' ? PROBED_ELEMENTS : MAX_PROBES;
-      for (const [name, inner] of children.slice(0, limit))
+      for (const [name, inner] of selectChildren(converted, path.length))
         parts.push({ path: [...path, name], converted: inner });
     }
   }

@@ -46,6 +46,12 @@ describe('a schema that would convert its output again', () => {
     ['an asynchronous transform', z.number().transform(async (number) => number + 1), 1, 'field'],
     ['a prefix', z.string().transform((text) => `id-${text}`), 'a', 'field'],
     ['a late element', z.array(z.object({ cents })), [0, 0, 0, 5].map((cents) => ({ cents })), 'field.cents'],
+    [
+      'a late price beside a list',
+      z.array(z.object({ list, cents })),
+      [0, 0, 5].map((cents) => ({ list: 'a', cents })),
+      'field.cents',
+    ],
     ['a price beside a list', z.object({ list, cents }), { list: 'a', cents: 5 }, 'field.cents'],
     [
       'a price behind a large record',
@@ -274,6 +280,21 @@ describe('an ordinary schema', () => {
     const before = await table.get(1);
     await table.update(1, (row) => ({ ...row, count: row.count + 1 }));
     expect([await table.get(1), warnings]).toEqual([{ ...before, count: 1 }, []]);
+  });
+
+  test('validates a large record as often as an array', async () => {
+    const countRuns = async (field: z.ZodType, given: unknown): Promise<number> => {
+      let runs = 0;
+      const count = (input: unknown): unknown => {
+        runs++;
+        return input;
+      };
+      await bucket.json(z.preprocess(count, field)).set('value', given);
+      return runs;
+    };
+    expect(await countRuns(z.record(z.string(), list), manyLists)).toBe(
+      await countRuns(z.array(list), Object.values(manyLists)),
+    );
   });
 
   test('of another library may change its input, and throw on its own output', async () => {
