@@ -42,11 +42,20 @@ const MAX_SEARCHED_ELEMENTS = 200;
 
 const areEqual = (one: unknown, other: unknown): boolean => findDifferingPath(one, other) === undefined;
 
+const isSameScalar = (stored: unknown, read: unknown): boolean => toKeyScalar(stored) === toKeyScalar(read);
+
+/** Also accepts what trimming, a change of case or a coercion makes of the stored value. */
+function isSimilarScalar(stored: unknown, read: unknown): boolean {
+  if (getTypeTag(read) === 'Date') return isSameScalar(new Date(toKeyScalar(stored) as string), read);
+  const fold = (value: unknown): string => String(toKeyScalar(value)).trim().toLowerCase();
+  return fold(stored) === fold(read);
+}
+
 /** Returns whether two forms of an element agree in the single values that both have. */
-function isSameElement(stored: unknown, read: unknown): boolean {
+function isSameElement(stored: unknown, read: unknown, agrees = isSameScalar): boolean {
   if (!hasFields(stored) || !hasFields(read)) return false;
   return Object.entries(read).every(
-    ([name, field]) => !Object.hasOwn(stored, name) || toKeyScalar(stored[name]) === toKeyScalar(field),
+    ([name, field]) => !Object.hasOwn(stored, name) || agrees(stored[name], field),
   );
 }
 
@@ -163,7 +172,7 @@ export class RowUpdate {
       return mergeFields(
         part,
         origin,
-        isInPlace && (!isElement || isSameElement(origin.stored, origin.read)),
+        isInPlace && (!isElement || isSameElement(origin.stored, origin.read, isSimilarScalar)),
       );
     };
     // The writer keeps the hidden fields of the row itself.

@@ -105,6 +105,21 @@ describe('update', () => {
     expect(await openRaw().get(1)).toEqual({ id: 1, price: 1, mode: 'a', newer: 1, seed: row!.seed });
   });
 
+  test('keeps the ignored fields of an element that the schema normalizes and the callback changes in place', async () => {
+    const line = { sku: ' A', day: '2027-01-05', count: 1, note: 'newer' };
+    await openRaw().set({ id: 1, lines: [line] });
+    const Normalized = z.object({
+      sku: z.string().trim().toLowerCase(),
+      day: z.coerce.date(),
+      count: z.int(),
+    });
+    await bucket.table('t', Row.extend({ lines: z.array(Normalized) }), { key }).update(1, (row) => {
+      row.lines[0]!.count++;
+      return row;
+    });
+    expect(await openRaw().get(1)).toMatchObject({ lines: [{ count: 2, note: 'newer' }] });
+  });
+
   const Line = z.object({ sku: z.string(), price: z.number(), count: z.number() });
   type Lines = z.output<typeof Line>[];
   const [a, b] = [
