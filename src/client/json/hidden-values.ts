@@ -140,6 +140,11 @@ function listHiddenValues(input: unknown, output: unknown): HiddenValue[] {
   return hidden;
 }
 
+/** Returns whether `read` lacks words or digits of `stored`. */
+export function hidesValue(stored: unknown, read: unknown): boolean {
+  return listHiddenValues(stored, read).length > 0;
+}
+
 /** Returns another word of the same length and kind of characters, which a schema for any token accepts too. */
 function alterWord(word: string): string {
   return word.replaceAll(/\S(?=.{0,2}$)/gu, (character) => {

@@ -7,6 +7,7 @@
  * - a field that the limits below keep from being tracked counts as lost;
  * - a field that the table names in `dropped` never does, nor one within it.
  */
+import { hidesValue } from '../json/hidden-values.js';
 import { copyPlainData, findDifferingPath, getOwnField, hasFields } from '../json/values.js';
 import {
   type FieldPath,
@@ -107,8 +108,20 @@ class RowComparison {
     });
   }
 
-  /** Returns whether the schema alone turns the old values into those that are read in the field. */
+  /** Returns whether the field would store only a part of the old values, as when the schema shortens or rounds them. */
+  #isReduced(path: FieldPath, old: readonly unknown[]): boolean {
+    if (includesValue(listValues(this.#row.stored, path), old)) return false;
+    const read = listValues(this.#row.value, path);
+    const mayBeRounded = read.some((value) => Number.isInteger(value) && !Number.isSafeInteger(value));
+    // Zero has no significant digits, so it would pass for another form of any text without digits.
+    const isZeroed =
+      read.includes(0) && old.some((value) => typeof value === 'string' && /^\D+$/.test(value));
+    return mayBeRounded || isZeroed || hidesValue(old, read);
+  }
+
+  /** Returns whether the schema alone turns the old values into those that are read in the field, and loses nothing of them. */
   async #isNormalized(path: FieldPath, old: readonly unknown[]): Promise<boolean> {
+    if (this.#isReduced(path, old)) return false;
     if (includesValue(listValues(this.#upgraded, path), old))
       return !(await this.#format.ignoresField(this.#upgraded, path, this.#row.value));
     if (old.length > 1) return false;

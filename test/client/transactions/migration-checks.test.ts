@@ -74,6 +74,37 @@ describe.each(['prepare', 'rewrite'] as const)('%s', (method) => {
   });
 });
 
+test.each<[string, z.ZodType, unknown]>([
+  ['shortens a text', z.string().transform((text) => text.slice(0, 6)), 'a long biography'],
+  ['rounds a number', z.number().transform(Math.round), 12.75],
+  ['rounds a long id', z.coerce.number(), '12345678901234567891'],
+  ['replaces a value', z.preprocess((value) => (typeof value === 'number' ? value : 0), z.number()), 'gold'],
+])('a migration whose schema %s rejects until the field is dropped', async (_, field, stored) => {
+  await openRaw().set({ id: 1, field: stored });
+  const migrate = (dropped: string[]) =>
+    bucket.table('guests', Id.extend({ field }), { key, dropped, version: 2 }).prepare();
+  await expect(migrate([])).rejects.toThrow('would lose the values of "field"');
+  expect(await openRaw().get(1)).toEqual({ id: 1, field: stored });
+  await migrate(['field']);
+  expect(await openRaw().get(1)).toEqual({ id: 1, field: field.parse(stored) });
+});
+
+test('a migration needs no option for a schema that changes case, spacing or type', async () => {
+  await openRaw().set({ id: 1, mail: ' Ada@Example.com', price: '12.50', at: '2027-01-05T10:00:00+02:00' });
+  const Next = Id.extend({
+    mail: z.string().trim().toLowerCase(),
+    price: z.coerce.number(),
+    at: z.coerce.date(),
+  });
+  await bucket.table('guests', Next, { key, version: 2 }).prepare();
+  expect(await openRaw().get(1)).toEqual({
+    id: 1,
+    mail: 'ada@example.com',
+    price: 12.5,
+    at: '2027-01-05T08:00:00.000Z',
+  });
+});
+
 test('rewrite for the same version rejects before it strips a nested field', async () => {
   await openRaw().set({ id: 1, home: { city: 'Bonn', floor: 5 } });
   await expect(bucket.table('guests', Guest, { key }).rewrite()).rejects.toThrow('"home.floor"');
