@@ -37,7 +37,9 @@ const SYMBOLS = /^(?:[^[\p{P}\p{S}]--[,;\|]]*[[\p{P}\p{S}]--[,;\|]]){4}/v;
 const BOOLEAN_TEXT = /^(true|false|yes|no|y|n|on|off|enabled|disabled|0|1)$/i;
 /** The security code of a card has three digits. */
 const MIN_SECRET_LENGTH = 3;
-/** Such as `15min`. A longer text that becomes a number may be the number of a card. */
+/** Such as `15 minutes`. */
+const NUMBER_WITH_UNIT = /^[\d.]{1,8} ?\p{L}+$/u;
+/** Such as `1h 30m`. A longer text that becomes a number may be the number of a card. */
 const MAX_QUANTITY_LENGTH = 8;
 /** An instance that has such a long text in a public field may have digested its value. */
 const MIN_DIGEST_LENGTH = 16;
@@ -168,7 +170,7 @@ function listAlterations({ stored, words }: HiddenValue): (string | number)[] {
 
 const isNumeric = (value: unknown): boolean => typeof value === 'number' || typeof value === 'bigint';
 const mayBeQuantity = (stored: string | number): boolean =>
-  typeof stored === 'number' || stored.length <= MAX_QUANTITY_LENGTH;
+  typeof stored === 'number' || stored.length <= MAX_QUANTITY_LENGTH || NUMBER_WITH_UNIT.test(stored);
 
 /** The bytes of a digest are numbers too. */
 function hasQuantity(value: unknown, path: PartPath): boolean {

@@ -216,6 +216,11 @@ describe('an ordinary schema', () => {
     ['parses a flag', z.stringbool(), 'yes'],
     ['parses a big integer', z.string().transform(BigInt), '12345678901234567890'],
     ['parses a duration', z.string().transform((text) => Number.parseInt(text, 10) * 60_000), '15min'],
+    [
+      'parses a duration in words',
+      z.string().transform((text) => Number.parseInt(text, 10) * 60_000),
+      '15 minutes',
+    ],
     ['parses JSON', z.string().transform((text): unknown => JSON.parse(text)), '{"text":"one\\ntwo"}'],
     ['parses a URL', z.string().transform((text) => new URL(text)), 'https://example.com:443/é'],
     ['decodes bytes', z.base64().transform((text) => Buffer.from(text, 'base64')), 'c2VzYW1l'],
