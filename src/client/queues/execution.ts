@@ -2,7 +2,7 @@
 
 import { invariant, QuoinError } from '../../base/errors.js';
 import { unlessAborted } from '../signals.js';
-import { runOutside, runTransactionCallback } from '../transactions/outer-calls.js';
+import { rejectOuterCall, runTransactionCallback } from '../transactions/outer-calls.js';
 import type { Transaction } from '../transactions/types.js';
 import type { JobDeliveries } from './deliveries.js';
 import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
@@ -12,6 +12,8 @@ import { refuseJob } from './refused-jobs.js';
 import type { RunningJob } from './types.js';
 
 const INVALID_JOB_ADVICE = "; with whenInvalid: 'wait', such a job waits for a worker with a newer schema";
+const NESTED_COMPLETION_REMEDY =
+  "A job's complete is a transaction itself. Replace transaction((tx) => …) with complete((tx) => …).";
 
 /** It never throws. `isWaiting` says that the job has not failed, but waits for a newer worker. */
 export type ReportJobError = (error: unknown, id?: string, isWaiting?: boolean) => void;
@@ -147,7 +149,10 @@ export class JobExecution<Value> {
         const result = runTransactionCallback(jobs.bucket, () => work?.(tx) as Result | Promise<Result>);
         return this.#timeout === undefined ? result : unlessAborted(result, this.#timeout);
       };
-      const completion = runOutside(() => jobs.complete(attempt, runWork));
+      const completion = (async () => {
+        rejectOuterCall(jobs.bucket, NESTED_COMPLETION_REMEDY);
+        return await jobs.complete(attempt, runWork);
+      })();
       this.#completion = completion;
       completion.catch(() => undefined);
       return completion;
