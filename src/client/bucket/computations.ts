@@ -10,6 +10,7 @@
 
 import { QuoinError } from '../../base/errors.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
+import { runOutside } from '../transactions/outer-calls.js';
 import { type Bytes, copyToBuffer, type WriteOptions } from './bucket.js';
 import { ComputationMarker, type MarkerBucket } from './computation-marker.js';
 
@@ -36,8 +37,8 @@ export class Computations {
     const name = `${bucket.name} ${own.toString('latin1')}`;
     let running = this.#running.get(name);
     if (running === undefined) {
-      // The signal is not passed on, because other callers may be waiting for the same computation.
-      running = new Computation(bucket, own, compute, others).run();
+      // Other callers may wait for the same computation, so it has neither the signal nor the transaction of this one.
+      running = runOutside(() => new Computation(bucket, own, compute, others).run());
       this.#running.set(name, running);
       const forget = (): unknown => this.#running.delete(name);
       running.then(forget, forget);

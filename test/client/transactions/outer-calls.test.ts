@@ -116,6 +116,23 @@ describe.each(['an embedded node', 'the Redis protocol'] as const)('over %s', (w
     await expect(nested).rejects.toMatchObject(OUTER);
   });
 
+  test('a caller that shares a getOrSet of another bucket with a callback is not blamed', async () => {
+    await bucket.set('price', '5');
+    const [started, joined] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const readPrice = () =>
+      other.getOrSet('price', async () => {
+        started.resolve();
+        await joined.promise;
+        return (await bucket.get('price'))!;
+      });
+    const inside = bucket.transaction(readPrice);
+    await started.promise;
+    const both = Promise.all([inside, readPrice()]);
+    await other.get('price');
+    joined.resolve();
+    expect((await both).map(String)).toEqual(['5', '5']);
+  });
+
   test('outside returns the result of its work, and a transaction in there is checked too', async () => {
     expect([bucket.outside(() => 1), await bucket.transaction(() => bucket.json().outside(() => 2))]).toEqual(
       [1, 2],
