@@ -18,6 +18,7 @@ import type { BucketIdentity } from '../bucket/identity.js';
 import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
 import { callHook, emitErrorWarning, KnownOptions } from '../known-options.js';
 import { linkSignals, sleepOn } from '../signals.js';
+import { runOutside } from '../transactions/outer-calls.js';
 import { CronTimes } from './cron-times.js';
 import { LastRun, type RunRecord } from './last-run.js';
 import { isTransientError } from './lease.js';
@@ -81,7 +82,8 @@ export class Schedule implements ScheduledJob {
     this.#settledMs = this.#nowMs;
     this.#lastRun = new LastRun(bucket, name, (error) => this.#report(error));
     this.#times = new CronTimes(times, timeZone);
-    this.#job = (run) => runHoldingLock(bucket, this.#lastRun.key, () => job(run));
+    // A run is no part of a transaction whose callback has scheduled the job.
+    this.#job = (run) => runOutside(() => runHoldingLock(bucket, this.#lastRun.key, () => job(run)));
     this.#options = options;
     this.#signal = this.#stopping.signal;
     const unlink = linkSignals(this.#stopping, [signal, locks.closing]);

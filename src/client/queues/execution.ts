@@ -2,7 +2,7 @@
 
 import { invariant, QuoinError } from '../../base/errors.js';
 import { unlessAborted } from '../signals.js';
-import { rejectOuterCall, runTransactionCallback } from '../transactions/outer-calls.js';
+import { rejectOuterCall, runOutside, runTransactionCallback } from '../transactions/outer-calls.js';
 import type { Transaction } from '../transactions/types.js';
 import type { JobDeliveries } from './deliveries.js';
 import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
@@ -57,7 +57,8 @@ export class JobExecution<Value> {
     this.#handling = handling;
     this.#deliveries = deliveries;
     this.delivery = delivery;
-    this.ended = this.#run(mayStart)
+    // A job is no part of a transaction whose callback has started the worker, or waits for it.
+    this.ended = runOutside(() => this.#run(mayStart))
       .catch((error: unknown) => handling.report(error, delivery.id))
       .then(this.#onHandled);
   }

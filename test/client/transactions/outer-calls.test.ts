@@ -2,6 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { type Bucket, Quoin, type Transaction } from '../../../src/client/index.js';
 import { openWay } from '../../support/bucket-ways.js';
 import { openTimedBucket } from '../../support/fakes/timed-bucket.js';
@@ -229,6 +230,16 @@ describe.each(['an embedded node', 'the Redis protocol'] as const)('over %s', (w
   });
 });
 
+test('a scheduled job is not blamed on the callback that has scheduled it through another client', async () => {
+  const { bucket: timed, connect } = openTimedBucket();
+  await timed.transaction(async () => {
+    const job = connect().once('report', '* * * * *', () => timed.increment('runs'));
+    await pass(61_000);
+    await job.stop();
+  });
+  expect(await timed.getText('runs')).toBe('1');
+});
+
 test('a lock is renewed and released while a callback moves the clock', async () => {
   const { bucket: timed } = openTimedBucket();
   const held = await timed.lock('stock', { ttlMs: 1000 });
@@ -241,8 +252,8 @@ test('a lock is renewed and released while a callback moves the clock', async ()
   expect([computed.outcome, await timed.has('page:computing')]).toEqual(['pending', true]);
 });
 
-async function openStore() {
-  const open = await openWay('HTTP', {}, new MachineStore());
+async function openStore(store = new MachineStore()) {
+  const open = await openWay('HTTP', {}, store);
   const connect = (urls = open.urls.slice(0, 1)) => {
     const db = new Quoin(urls.join(','));
     onTestFinished(() => db.close());
@@ -262,6 +273,20 @@ test('a near cache answers reads in a callback, whether or not it has the key, b
   for (const call of [() => cached.set('key', '2'), () => cached.getOrSet('key', () => '2')])
     await expect(db.transaction<unknown>(call)).rejects.toMatchObject(OUTER);
   await expect(cached.transaction(() => db.bucket().get('key'))).rejects.toMatchObject(OUTER);
+});
+
+test('the jobs of another bucket are not blamed on the callback that has started their worker', async () => {
+  const store = new MachineStore();
+  store.machine.level = HIGHEST_LEVEL;
+  store.createTogether('jobs');
+  const db = (await openStore(store)).connect();
+  const mails = openMails(db.bucket('jobs'));
+  await mails.add('hello');
+  await db.transaction(async () => {
+    await using worker = mails.work(() => db.bucket().increment('mailed'));
+    await worker.idle();
+  });
+  expect(await db.bucket().getText('mailed')).toBe('1');
 });
 
 test('a second Quoin of the same location is an outer handle', async () => {
