@@ -1,4 +1,5 @@
 /** A value that is read, changed and written back keeps its expiry or rejects, and a TTL of 0 never means "forever". */
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import type { BucketHandle } from '../../../src/client/bucket/bucket-handle.js';
@@ -106,6 +107,32 @@ describe.each(['an embedded node', 'the Redis protocol', 'HTTP'] as const)('over
       for await (const { key } of tx.entries()) tx.set(key, '2');
     });
     await expect(call).rejects.toMatchObject({ ...LOST, key: 'key:2000' });
+  });
+
+  test('concurrent loops share one bound on their reads of expiries', async () => {
+    const prefixes = ['a:', 'b:', 'c:'];
+    const keys = prefixes.flatMap((prefix) => Array.from({ length: 400 }, (_, at) => prefix + at));
+    await bucket.transaction((tx) => {
+      for (const key of keys) tx.set(key, '1');
+    });
+    const versions = new Map((await collect(bucket.entries())).map(({ key, version }) => [key, version]));
+    let [inFlight, mostInFlight] = [0, 0];
+    vi.spyOn(bucket, 'getEntry').mockImplementation(async (key) => {
+      mostInFlight = Math.max(mostInFlight, ++inFlight);
+      await setImmediate();
+      inFlight--;
+      return { value: Buffer.from('1'), version: versions.get(String(key))!, expiresAt: undefined };
+    });
+    const listed = prefixes.map(() => Promise.withResolvers<void>());
+    const change = (prefix: string, at: number) =>
+      bucket.transaction(async (tx) => {
+        for await (const { key } of tx.entries({ prefix })) tx.set(key, '2');
+        listed[at]!.resolve();
+        await Promise.all(listed.map(({ promise }) => promise));
+      });
+    await Promise.all(prefixes.map(change));
+    expect(mostInFlight).toBeLessThan(keys.length);
+    expect((await collect(bucket.entries())).map(({ value }) => String(value))).toEqual(keys.map(() => '2'));
   });
 
   test('compareAndSet with keepTtl returns the new version, and undefined for an old one', async () => {
