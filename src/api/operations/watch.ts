@@ -1,7 +1,11 @@
 /** Promise-based watch streams, shared by all client protocols. */
 import { QuoinError } from '../../base/errors.js';
 import { listChangePositions, ResumedCommit } from '../../base/watch/inner-positions.js';
-import { SNAPSHOT_POSITION, type WatchPosition } from '../../base/watch/position-text.js';
+import {
+  decodeWatchPosition,
+  SNAPSHOT_POSITION,
+  type WatchPosition,
+} from '../../base/watch/position-text.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import type { NodeServer } from '../../node/types.js';
 import type { MapBarrier } from '../../services/pubsub/map-barrier.js';
@@ -95,7 +99,12 @@ export class EventStream {
     if (this.#isClosed) return [];
     this.#guard?.check();
     const events = this.#watch.take();
-    if (this.#interrupted !== undefined) return this.#takeRest(this.#interrupted, events);
+    if (this.#interrupted !== undefined) {
+      // The watch has begun at the position inside the commit, although it reads from before it.
+      const position = decodeWatchPosition(this.#resumedAt!)!;
+      const begun = events[0]?.kind === 'begun' ? [{ ...events[0], position }] : [];
+      return [...begun, ...this.#takeRest(this.#interrupted, events)];
+    }
     if (events.length > 0) this.#resumedAt = undefined;
     return events.map((event): WatchEvent | CompoundEvent => {
       const previous = this.#previous ?? event.position;

@@ -110,3 +110,26 @@ test('a poll inside a commit that its prefix does not show begins with a reset',
   const [first] = await take(WATCHES.polls!, 'shown', start, 1);
   expect(await take(WATCHES.polls!, 'other', first!.position, 1)).toMatchObject([{ type: 'reset' }]);
 });
+
+/** Opens a watch with the limits that a gRPC client has by default. */
+function openReplies(prefix: string, after: string): () => Promise<Partial<WatchReply>> {
+  const kv = clientOf('quoin.v1.KV', cluster.node('n3').grpc, undefined, {
+    'grpc.max_receive_message_length': 4 * 1024 * 1024,
+  });
+  const watch = kv.Watch as (request: object) => ClientReadableStream<Partial<WatchReply>>;
+  const call = watch.call(kv, { bucket: 'raft', prefix: Buffer.from(prefix), after }).on('error', () => {});
+  onTestFinished(() => {
+    call.cancel();
+    kv.close();
+  });
+  const replies = call[Symbol.asyncIterator]();
+  return async () => (await replies.next()).value as Partial<WatchReply>;
+}
+
+test('the first gRPC reply of a watch that resumes inside a commit has no changes', async () => {
+  const { position: start } = await poll('prefix=confirmed');
+  await writeCommits('confirmed', 'a');
+  const { position } = (await take(WATCHES.polls!, 'confirmed', start, 1))[0]!;
+  const { changes = [], position: confirmed } = await openReplies('confirmed', position)();
+  expect([changes, confirmed]).toEqual([[], position]);
+});
