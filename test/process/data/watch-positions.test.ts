@@ -133,3 +133,21 @@ test('the first gRPC reply of a watch that resumes inside a commit has no change
   const { changes = [], position: confirmed } = await openReplies('confirmed', position)();
   expect([changes, confirmed]).toEqual([[], position]);
 });
+
+test.each([
+  [2000, false],
+  [4000, true],
+])('a gRPC reply with %i changes of a kilobyte fits the default limit of clients', async (count, resets) => {
+  const prefix = `many${count}`;
+  const nextReply = openReplies(prefix, '');
+  await nextReply();
+  const client = connect({ nodes: [`redis://${cluster.node('n1').resp}`], timeoutMs: TIMEOUT_MS });
+  onTestFinished(() => client.close());
+  await client.bucket('raft').transaction((tx) => {
+    for (let at = 0; at < count; at++) tx.set(`${prefix}{a}${at}`, Buffer.alloc(1000));
+  });
+  const { changes = [], position } = await nextReply();
+  expect(changes).toHaveLength(count);
+  expect(changes[0]!.position === '0').toBe(resets);
+  expect(changes.at(-1)).toMatchObject({ position, endsCommit: true });
+});
