@@ -14,18 +14,25 @@ export interface NewJob {
   readonly delayMs: number;
 }
 
+/** A codec may write numbers that JSON would round, so two different values would look equal. */
+function rejectRounding(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
+  if (typeof value === 'number' && String(value) !== context?.source)
+    throw new RangeError('a number is rounded');
+  return value;
+}
+
 function parsePlainData(raw: string): unknown {
   try {
-    return tryCopyPlainData(JSON.parse(raw));
+    return tryCopyPlainData(JSON.parse(raw, rejectRounding));
   } catch {
     return undefined;
   }
 }
 
-/** The order of fields does not count, unless a codec has written numbers that JSON would round. */
+/** The order of fields does not count. */
 function hasSameValue(one: string, other: string): boolean {
   if (one === other) return true;
-  if (one.length !== other.length || /\d{16}/.test(one)) return false;
+  if (one.length !== other.length) return false;
   const parsed = parsePlainData(one);
   return parsed !== undefined && isSamePlainData(parsed, parsePlainData(other), false);
 }

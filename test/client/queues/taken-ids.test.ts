@@ -5,6 +5,7 @@ import { JobDeliveries } from '../../../src/client/queues/deliveries.js';
 import { JobStore } from '../../../src/client/queues/job-store.js';
 import { parseJobPolicy } from '../../../src/client/queues/options.js';
 import type { AddJobOptions } from '../../../src/client/queues/producer.js';
+import { checkRepeatedJob } from '../../../src/client/queues/taken-ids.js';
 import type { StructureBucket } from '../../../src/client/transactions/structures.js';
 import { openWay } from '../../support/bucket-ways.js';
 import { FakeStore } from '../../support/fake-store.js';
@@ -87,5 +88,24 @@ describe.each(['alone', 'in a transaction'])('add %s', (way) => {
     const { bucket, add } = await openQueue();
     await bucket.list('queue:q:job:job').push('x');
     await expect(add(VALUE)).rejects.toMatchObject(REJECTION);
+  });
+});
+
+describe('a value with its fields in another order', () => {
+  const check = (earlier: string, raw: string) => () =>
+    checkRepeatedJob(
+      'q',
+      { raw: earlier, attempts: 0, state: 'ready', ticket: '' },
+      { id: 'job', raw, delayMs: 0 },
+      0,
+    );
+
+  test.each(['0.30000000000000004', '1767225600000000', '"1234567890123456789"'])(
+    'is equal if it has the long number or id %s',
+    (field) => expect(check(`{"a":${field},"b":1}`, `{"b":1,"a":${field}}`)).not.toThrow(),
+  );
+
+  test('differs if only the rounding of JSON makes its numbers equal', () => {
+    expect(check('{"a":9007199254740992,"b":1}', '{"b":1,"a":9007199254740993}')).toThrow('another value');
   });
 });
