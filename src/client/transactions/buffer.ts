@@ -20,6 +20,7 @@ import type { CommandArg } from '../collections/collection-key.js';
 import type { CollectionCommand } from '../collections/command.js';
 import { looksLikeSummary } from '../json/summaries.js';
 import { type ChangedStep, checkChangedExpiries, mayLoseExpiry } from './changed-expiries.js';
+import { checkFieldExpiries, mayLoseFieldExpiry } from './field-expiries.js';
 import { KeyReadAhead } from './read-ahead.js';
 import { fetchKeyVersion, replyAsEmpty, type TransactionSource } from './source.js';
 import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
@@ -345,6 +346,8 @@ export class TransactionBuffer {
     const changed = [...this.#keys.values()].filter(mayLoseExpiry);
     if (changed.length > 0)
       await checkChangedExpiries(this.source, changed, (step) => this.#readStoredExpiry(step), this.signal);
+    const hashes = [...this.#keys.values()].filter(mayLoseFieldExpiry);
+    if (hashes.length > 0) await checkFieldExpiries(this.source, hashes, this.signal);
     this.#applyLastWrites();
   }
 

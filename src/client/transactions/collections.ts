@@ -19,6 +19,7 @@ import { BucketSet } from '../collections/set.js';
 import { BucketSortedSet, toMemberArgs } from '../collections/sorted-set.js';
 import { BucketStream, toAddArgs, toTrimArgs } from '../collections/stream.js';
 import type { TransactionBuffer } from './buffer.js';
+import { toFieldWrite } from './field-expiries.js';
 import type {
   TransactionHash,
   TransactionList,
@@ -30,7 +31,7 @@ import type {
 export interface BufferedCollection {
   readonly key: Buffer;
   /**
-   * `args` are the arguments after the key. Without any, nothing is written. A strict handle rejects unknown `options`, such as an
+   * `args` are the arguments after the key. Without any, nothing is written. It rejects unknown `options`, such as an
    * expiry that the element would never get.
    */
   readonly write: (name: string, args: readonly CommandArg[], options?: unknown) => void;
@@ -107,9 +108,9 @@ export function bufferHash<Input, Value>(
       ['size', 'get', 'getMany', 'has', 'toObject', 'keys', 'values', 'entries'],
     ),
     bytes: () => bufferHash(target, BYTES_CODEC),
-    set: (field, value, options?: unknown) =>
-      write('HSET', [copyToBuffer(field), codec.encode(value)], options),
-    setMany: (entries, options?: unknown) => write('HSET', toFieldArgs(entries, codec), options),
+    set: (field, value, options) =>
+      write(...toFieldWrite([copyToBuffer(field), codec.encode(value)], options)),
+    setMany: (entries, options) => write(...toFieldWrite(toFieldArgs(entries, codec), options)),
     setIfAbsent: (field, value, options?: unknown) =>
       write('HSETNX', [copyToBuffer(field), codec.encode(value)], options),
     increment: (field, by = 1, options?: unknown) =>

@@ -97,8 +97,9 @@ export interface TransactionHash<Input = Bytes, Value = Input extends Uint8Array
     >,
     AsyncIterable<[field: string, value: Value]> {
   bytes(): TransactionHash<Bytes, Buffer>;
-  set(field: Bytes, value: Input): void;
-  setMany(entries: Fields<Input>): void;
+  /** `options` concern the field's own expiry. Without them, the transaction rejects if it has read the hash and the field expires. */
+  set(field: Bytes, value: Input, options?: TransactionSetOptions): void;
+  setMany(entries: Fields<Input>, options?: TransactionSetOptions): void;
   setIfAbsent(field: Bytes, value: Input): void;
   increment(field: Bytes, by?: number): void;
   delete(field: Bytes): void;
