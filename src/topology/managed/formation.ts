@@ -26,7 +26,7 @@ import type { FoundingVote, Hello } from '../../peers/hello.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { PlacementName } from '../../placement/index.js';
 import type { FoundingRule } from '../names.js';
-import { formatBucketSettings, formatUsers } from '../settings-text.js';
+import { formatFirstBucket, formatUsers } from '../settings-text.js';
 import { FoundingVotes, type VoteFile } from './founding-votes.js';
 
 /**
@@ -121,7 +121,7 @@ export class Formation {
   /** The settings from which the first map is computed, besides the nodes, as readable text. */
   get settings(): string {
     const { cluster, buckets, users } = this.#host;
-    const described = buckets.map((bucket) => `${bucket.name} (${formatBucketSettings(bucket)})`);
+    const described = buckets.map(formatFirstBucket);
     const settings = `replicas ${cluster.replicas}; placement ${cluster.placement}; buckets ${described.join(', ')}`;
     return users.length === 0 ? settings : `${settings}; users ${formatUsers(users)}`;
   }
@@ -259,6 +259,10 @@ export class Formation {
         new QuoinError(
           'WRONG_CLUSTER',
           `${node.id} would form a cluster with ${hello.settings}, this node one with ${this.settings}`,
+          {
+            remedy:
+              "Give all founding nodes the same settings. For `keys`, name it in each listed bucket; beside a node of 0.9 it must be 'spread'.",
+          },
         ),
       );
       return false;

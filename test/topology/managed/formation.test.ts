@@ -166,6 +166,25 @@ describe('forming a cluster', () => {
     expect([wiped.outcome, wiped.formation.lostDisk]).toEqual(['waiting', true]);
   });
 
+  test('fails where one node would keep the keys of a bucket together and another would spread them', () => {
+    const spread = { replication: 'raft', engine: 'memory', ttlMs: 0 } as const;
+    const together = { ...spread, keys: 'together' } as const;
+    const usual = [
+      { name: 'default', ...together },
+      { name: 'db1', ...together },
+      { name: 'shop', ...spread },
+    ];
+    // Nodes of earlier releases name no keys, and must still agree on the usual ones.
+    expect(new Fixture('n1', { buckets: usual }).formation.settings).not.toContain('keys');
+    for (const [index, { name }] of usual.entries()) {
+      const buckets = usual.with(index, { name, ...(name === 'shop' ? together : spread) });
+      const fixture = new Fixture('n1', { buckets: usual });
+      fixture.formation.receive(new Fixture('n2', { buckets }).hello());
+      expect(fixture.outcome).toBe('WRONG_CLUSTER');
+      expect(fixture.failures[0]!.message).toContain(`${name} (raft, memory, ttl 0 ms, keys `);
+    }
+  });
+
   test('fails where two nodes would make different maps, naming what differs', () => {
     for (const changes of [
       { replicas: 1 },
