@@ -121,6 +121,7 @@ export class EmbeddedNode implements Store {
   readonly #computations = new Computations();
   readonly #nearCaches = new NearCaches();
   readonly #mailbox: CallerMailbox | undefined;
+  readonly #stopped = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   #unsent: PendingCall[] = [];
   #hasOnlyPlainReads = true;
   #waitingBytes = 0;
@@ -167,6 +168,7 @@ export class EmbeddedNode implements Store {
       sharedLock: options.sharedLock,
       restartLock: options.restartLock,
       mailbox,
+      stopped: this.#stopped,
     });
     this.#thread = thread;
     thread.on('message', (message) => this.#receive(message));
@@ -327,9 +329,8 @@ export class EmbeddedNode implements Store {
   stopBlocking(): boolean {
     if (!this.running) return false;
     this.#stopping = true;
-    const stopped = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-    this.#post({ kind: 'stop', stopped });
-    return Atomics.wait(stopped, 0, 0, this.#stopTimeoutMs) !== 'timed-out';
+    this.#post({ kind: 'stop', isExiting: true });
+    return Atomics.wait(this.#stopped, 0, 0, this.#stopTimeoutMs) !== 'timed-out';
   }
 
   /**

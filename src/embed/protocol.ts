@@ -28,6 +28,8 @@ export interface WorkerStart {
   readonly restartLock?: HeldLockFile | undefined;
   /** The memory of `mailbox/mailbox.ts`, if sequences of reads may bypass these messages. */
   readonly mailbox?: SharedArrayBuffer | undefined;
+  /** Gets a 1 once the node has closed its files, whatever has ended it. A thread that exits can receive no message about that. */
+  readonly stopped?: Int32Array;
 }
 
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */
@@ -42,8 +44,8 @@ export type ToWorker =
   | { readonly kind: 'cancel'; readonly id: number }
   /** A Redis-protocol connection to a node without ports. */
   | { readonly kind: 'connect'; readonly port: MessagePort }
-  /** A caller that blocks gets a 1 in `stopped` once the node has closed its files. */
-  | { readonly kind: 'stop'; readonly stopped?: Int32Array };
+  /** With `isExiting`, the application's thread blocks until `stopped` is set. */
+  | { readonly kind: 'stop'; readonly isExiting?: true };
 
 export type FromWorker =
   /** Sent again when the node joins its cluster as a new node. */

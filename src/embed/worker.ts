@@ -14,16 +14,17 @@ const port = parentPort;
 /** The threads of Deno do not share their descriptors, and neither runtime has the pool of Node.js. */
 const offPool = isBunOrDeno() ? undefined : { files: new FileThreads(), lookup: createPeerLookup() };
 let runner: NodeRunner | undefined;
-let running: Promise<void> | undefined;
+let isExiting = false;
 
 /** The thread ends once nothing listens. Deno's port has no `close`. */
 function stopListening(): void {
   port.off('message', receive);
 }
 
-function reportStop(stopped: Int32Array): void {
+function reportStop(stopped: Int32Array | undefined): void {
   // The exiting thread parks this one next, and would wait until its timeout for one that no longer listens.
-  port.on('message', receive);
+  if (!isExiting) stopListening();
+  if (stopped === undefined) return;
   Atomics.store(stopped, 0, 1);
   Atomics.notify(stopped, 0);
 }
@@ -32,8 +33,7 @@ function receive(message: WorkerStart | ToWorker | Int32Array | null): void {
   if (message === null) stopListening();
   else if (message instanceof Int32Array) parkThread(message);
   else if ('kind' in message) {
-    const stopped = message.kind === 'stop' ? message.stopped : undefined;
-    if (stopped !== undefined) void running?.then(() => reportStop(stopped));
+    if (message.kind === 'stop' && message.isExiting === true) isExiting = true;
     runner?.receive(message);
   } else {
     runner = new NodeRunner(
@@ -41,7 +41,7 @@ function receive(message: WorkerStart | ToWorker | Int32Array | null): void {
       (reply, transfer = []) => port.postMessage(reply, [...transfer]),
       offPool,
     );
-    running = runner.run().finally(stopListening);
+    void runner.run().finally(() => reportStop(message.stopped));
   }
 }
 

@@ -69,6 +69,23 @@ test.each([true, false])(
   },
 );
 
+test('a script ends at once if its node has failed during its last synchronous work', async () => {
+  const program = await run(
+    `${DECLARATIONS}
+    import { rmSync } from 'node:fs';
+    await bucket.set('key', 'value');
+    process.once('beforeExit', () => {
+      rmSync(process.env.QUOIN_URL, { recursive: true });
+      // The node notices the loss and ends, but this thread receives no message any more.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2500);
+      const endedAtMs = Date.now();
+      process.on('exit', () => console.log(Date.now() - endedAtMs < 15_000 ? 'prompt' : 'timed out'));
+    });`,
+    { QUOIN_URL: newDirectory() },
+  );
+  expect([await end(program), program.output()]).toEqual([0, 'prompt\n']);
+});
+
 test('a second store with other options rejects before it creates a bucket, and the first one goes on', async () => {
   const directory = newDirectory();
   await using first = await quoin.open(directory, { storage: { sync: 'never', scrubInterval: 'never' } });
