@@ -34,7 +34,7 @@ import {
   readLayout,
   writeLayout,
 } from './cluster-layout.js';
-import { checkStoreDirectory } from './directory-path.js';
+import { checkStoreDirectory, holdsStore } from './directory-path.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { addressesFrom, freeAddresses, START_ATTEMPTS } from './ports.js';
 import { type StartNodeOptions, toNodeConfiguration } from './start.js';
@@ -172,7 +172,7 @@ export async function startCluster(given: StartClusterOptions = {}): Promise<Emb
     typeof given.dir === 'string' && given.dir !== '' ? { ...given, dir: resolve(given.dir) } : given;
   checkPreset(options.preset);
   const { dir, basePort, preset } = options;
-  if (typeof given.dir === 'string' && given.dir !== '') checkStoreDirectory(nodeDirectory(given.dir, 0));
+  if (typeof given.dir === 'string' && given.dir !== '') checkDirectory(given.dir);
   const stored = dir === undefined ? undefined : readLayout(dir);
   if (dir !== undefined && stored !== undefined && hasFormed(dir, stored.nodes.length)) {
     checkAgainst(stored, options);
@@ -215,6 +215,15 @@ function checkNames(options: StartClusterOptions): void {
     const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
     throw new QuoinError('CONFIG_INVALID', `startCluster: ${name}: unknown option; ${hint}`);
   }
+}
+
+function checkDirectory(dir: string): void {
+  const first = nodeDirectory(dir, 0);
+  if (holdsStore(dir) && !holdsStore(first))
+    throw new QuoinError('FOREIGN_DIRECTORY', `${resolve(dir)} holds the store of a single node`, {
+      remedy: 'Open it with new Quoin or startNode, or give startCluster another dir.',
+    });
+  checkStoreDirectory(first);
 }
 
 function checkPreset(preset: unknown): void {

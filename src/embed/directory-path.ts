@@ -18,12 +18,13 @@ const EXPLICIT_PATH = /^(?!\/\/[^/]*[:@])(\.|[/\\]|[a-z]:[/\\])/i;
 const ABSOLUTE_FILE_URL = /^file:([a-z]:)?[/\\]/i;
 /** What env files, shells and templates leave in the name of a folder. */
 const SLIPS: readonly (readonly [pattern: RegExp, description: string])[] = [
-  [/^\s*["'`]|["'`]\s*$/, 'has quotes, which an env file may have kept'],
+  [/^\s*["'`“]|["'`”]\s*$/, 'has quotes, which an env file may have kept'],
   [/\p{Cc}|^\p{Cf}|\p{Cf}$/u, 'has an invisible character, such as the line ending of an env file'],
   [/^\s|\s$/, 'begins or ends with white space'],
   [/\s#(\s|\p{L})|[;,]$/u, 'ends with a comment or a separator, which an env file may have kept'],
-  [/\$[{(A-Z]|%[A-Z_]{3,}%|\{\{|^~([/\\]|$)/, 'has a variable or ~ that was not expanded'],
-  [/^undefined$/, 'has the value of a variable that is not set'],
+  [/\$[{(A-Z]|^\$[a-z]|%[A-Z_]{3,}%|\{\{|^~([/\\]|$)/, 'has a variable or ~ that was not expanded'],
+  [/^(undefined|null|\[object \w+\])$/, 'has the value of a variable that is not set, or is no text'],
+  [/^(rediss?|https?):$/i, 'is the scheme of a URL, which must not be resolved or joined like a path'],
 ];
 /** Next.js and Nitro run a built server inside these folders, and clear them at the next build. */
 const BUILD_FOLDERS = ['.next', '.output'];

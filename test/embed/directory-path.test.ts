@@ -34,6 +34,8 @@ test.each([
   ...['quoin-clients', 'db-1', 'quoin-0.quoin', 'n1,n2,n3', 'db-1/shop', 'data'],
   ...['./data\r', './data\n', './data ', './data"', './data;', './data # local', './data\u200b', './data/\r'],
   ...['./$STAGE/data', './data/undefined', '\ufeff./data'],
+  ...['./$stage/data', './data/null', './data/[object Promise]', './data”'],
+  ...['./redis://app:secret@host:7001', './app/https:/host'],
   ...['file:./quoin-relative', 'file://app:secret@host/data'],
 ])('%j is rejected, creates no file, and leaks no password', async (location) => {
   const error = await open(location).catch((thrown: unknown) => thrown);
@@ -92,6 +94,14 @@ test.each<[string, (path: string) => Promise<unknown>]>([
   await expect(start('./store/inner')).rejects.toThrow('inside the store');
   await expect(start('./data\r')).rejects.toThrow('invisible character');
   expect(readdirSync('.', { recursive: true })).toHaveLength(3);
+});
+
+test('startCluster in the directory of a single node names the way to open it', async () => {
+  fakeStore('store');
+  await expect(startCluster({ dir: './store' })).rejects.toMatchObject({
+    code: 'FOREIGN_DIRECTORY',
+    remedy: expect.stringContaining('new Quoin'),
+  });
 });
 
 test('a backup of a directory without a store rejects, and creates nothing', async () => {
