@@ -8,6 +8,7 @@ import { hasErrorCode } from '../bucket/key-errors.js';
 import { hasFields } from '../json/values.js';
 import { groupIntoBatches } from '../tables/index-pages.js';
 import { type StoredFields, tryParseFields } from '../tables/layout.js';
+import { requireAllKeys } from '../tables/visibility.js';
 import { inspectTable } from './tables.js';
 
 const CONCURRENT_READS = 64;
@@ -33,10 +34,12 @@ async function readExportedRow(bucket: Bucket, keyBytes: Buffer): Promise<Export
   }
 }
 
-/** Yields batches in the order of the primary key. Rejects with NOT_FOUND if the table does not exist. */
+/** Yields batches in the order of the primary key. Rejects if the table does not exist, or the user may read only a part of it. */
 export async function* exportRows(bucket: Bucket, name: string): AsyncIterable<ExportedRow[]> {
   await inspectTable(bucket, name);
-  const keys = bucket.entries({ prefix: `table:${name}:row:`, keysOnly: true });
+  const prefix = `table:${name}:row:`;
+  await requireAllKeys(bucket, name, prefix, undefined);
+  const keys = bucket.entries({ prefix, keysOnly: true });
   for await (const batch of groupIntoBatches(keys, CONCURRENT_READS))
     yield (await Promise.all(batch.map(({ keyBytes }) => readExportedRow(bucket, keyBytes)))).flat();
 }

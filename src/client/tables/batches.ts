@@ -11,6 +11,7 @@ import type { TableParts } from './parts.js';
 import type { EncodedRow } from './row-format.js';
 import { isUnindexable, quoteTuple } from './tuples.js';
 import type { RowWriteOptions } from './types.js';
+import { requireAllKeys } from './visibility.js';
 import { TableWriter } from './writer.js';
 import type { RowTtl } from './writes/stage.js';
 
@@ -81,6 +82,7 @@ export async function* listRowIds(
   signal: AbortSignal | undefined,
 ): AsyncIterable<string> {
   const prefix = layout.rowPrefix;
+  await requireAllKeys(bucket, layout.name, prefix, signal);
   for await (const { key } of bucket.entries({ prefix, keysOnly: true, signal }))
     yield key.slice(prefix.length);
 }

@@ -38,6 +38,7 @@ import {
 import { readStoredCatalog, type TableParts } from './parts.js';
 import { checkMigration } from './preview.js';
 import { MarkRepair } from './repair.js';
+import { requireAllKeys } from './visibility.js';
 import { TableWriter } from './writer.js';
 
 /** `drop` gives up on a table that has new rows after each of this many walks. */
@@ -186,10 +187,12 @@ export async function prepareTable(table: TableParts, signal: AbortSignal | unde
     try {
       catalog = await openCatalog();
       if (isDone) break;
+      const mustMigrate = layout.listUnbuilt(catalog).length > 0 || layout.needsRewrite(catalog);
+      const mustComplete = listIncomplete(table, catalog).length > 0;
+      if (mustMigrate || mustComplete) await requireAllKeys(bucket, layout.name, layout.rowPrefix, signal);
       await checkSparseDeclared(table, catalog, signal);
-      if (layout.listUnbuilt(catalog).length > 0 || layout.needsRewrite(catalog))
-        await bucket.lock(layout.catalogKey, (held) => migrateOrUndo(table, held), { signal });
-      if (listIncomplete(table, catalog).length > 0)
+      if (mustMigrate) await bucket.lock(layout.catalogKey, (held) => migrateOrUndo(table, held), { signal });
+      if (mustComplete)
         await bucket.lock(layout.catalogKey, (held) => completeIndexes(table, held), { signal });
       isDone = true;
     } catch (error) {
@@ -203,12 +206,14 @@ export async function prepareTable(table: TableParts, signal: AbortSignal | unde
   repair.throwIfFailed();
 }
 
-export function dropTableIndex(
+export async function dropTableIndex(
   table: TableParts,
   name: string,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
-  return table.bucket.lock(table.layout.catalogKey, (held) => removeIndex(table, name, held), { signal });
+  const { bucket, layout } = table;
+  await requireAllKeys(bucket, layout.name, layout.toIndexPrefix(name), signal);
+  return await bucket.lock(layout.catalogKey, (held) => removeIndex(table, name, held), { signal });
 }
 
 /** An invalid row does not hold back the others. Without `onInvalid`, the call rejects after them. */
@@ -273,6 +278,7 @@ export async function removeMarksIfEmpty(
   const marks = bucket.entries({ prefix: layout.markPrefix, keysOnly: true, signal: options.signal });
   try {
     for await (const batch of groupIntoBatches(marks, BATCH_ROWS)) {
+      await requireAllKeys(bucket, layout.name, layout.rowPrefix, options.signal);
       const removeBatch = async (buffer: TransactionBuffer): Promise<boolean> => {
         if ((await listFirstKeys(buffer, layout.rowPrefix, 1)).length > 0) return false;
         for (const { keyBytes } of batch) buffer.delete(keyBytes);
@@ -310,6 +316,8 @@ async function withStoredKey(table: TableParts, signal: AbortSignal | undefined)
 export async function dropTable(table: TableParts, signal: AbortSignal | undefined): Promise<boolean> {
   const { bucket, layout } = table;
   await checkStructureBucket(bucket, 'table', signal);
+  for (const prefix of [layout.rowPrefix, layout.entryPrefix, layout.markPrefix])
+    await requireAllKeys(bucket, layout.name, prefix, signal);
   return await bucket.lock(
     layout.catalogKey,
     async (held) => {

@@ -1,5 +1,6 @@
 /** Reads rows by their key or through an index, inside or outside a transaction. */
 import { QuoinError } from '../../base/errors.js';
+import { findRangePrefix, isEmptyRange } from '../../base/key-range.js';
 import { checkBucketOptions, checkCallback, checkLimit } from '../bucket/arguments.js';
 import type { CallOptions } from '../bucket/inputs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
@@ -14,6 +15,7 @@ import type { RowFormat } from './row-format.js';
 import type { RowSource } from './row-sources.js';
 import { type ParsedKey, parseLookupKey, toKeyScalar } from './tuples.js';
 import type { RowEntry, RowPage } from './types.js';
+import { requireAllKeys } from './visibility.js';
 
 interface RowQuery {
   readonly index: DeclaredIndex | undefined;
@@ -232,14 +234,15 @@ export class TableReader {
   }
 
   #listPages({ index, base, purpose }: RowQuery, range: RowRange): AsyncIterable<FoundRow[]> {
-    return index === undefined
-      ? this.#listRows(range, purpose !== 'read')
-      : this.#listIndexed(index, base, range);
+    return index === undefined ? this.#listRows(range, purpose) : this.#listIndexed(index, base, range);
   }
 
-  async *#listRows({ scan }: RowRange, keysOnly: boolean): AsyncIterable<FoundRow[]> {
-    const { length } = this.#layout.rowPrefix;
-    for await (const page of this.#source.listRows(scan, keysOnly))
+  async *#listRows({ scan }: RowRange, purpose: RowQuery['purpose']): AsyncIterable<FoundRow[]> {
+    const { name, rowPrefix } = this.#layout;
+    const { length } = rowPrefix;
+    if (purpose === 'clear' && !isEmptyRange(scan.range))
+      await requireAllKeys(this.#parts.bucket, name, findRangePrefix(scan.range), scan.signal);
+    for await (const page of this.#source.listRows(scan, purpose !== 'read'))
       yield page.map(({ key, keyBytes, value }) => ({ key: keyBytes, id: key.slice(length), bytes: value }));
   }
 

@@ -22,7 +22,7 @@ import {
   type TableCatalog,
   tryParseFields,
 } from '../layout.js';
-import { peekEntry } from '../lookups/peek.js';
+import { ignoreDenial, peekEntry } from '../lookups/peek.js';
 import type { TableParts } from '../parts.js';
 import { hasNullAt, ignoreUnindexable, NULL_PART, quoteTuple } from '../tuples.js';
 import { TableWriter } from '../writer.js';
@@ -142,8 +142,13 @@ export async function removeOutdatedNullEntries(
   const entries = bucket.entries({ prefix: index.fields.length === 1 ? base + NULL_PART : base, signal });
   for await (const batch of groupIntoBatches(entries, BATCH_ROWS)) {
     const nulls = batch.filter(({ key }) => hasNullAt(key.slice(base.length), 0, index.fields.length));
-    const rows = await Promise.all(nulls.map((entry) => peekEntry(bucket, toRowKey(entry), signal)));
-    const outdated = nulls.filter((entry, at) => isOutdated(entry, rows[at]));
+    // The entry of a row that the user may not read is left to a user who may.
+    const verdicts = await Promise.all(
+      nulls.map((entry) =>
+        peekEntry(bucket, toRowKey(entry), signal).then((row) => isOutdated(entry, row), ignoreDenial),
+      ),
+    );
+    const outdated = nulls.filter((_, at) => verdicts[at] === true);
     if (outdated.length === 0) continue;
     await transactOnBuffer(
       bucket,
