@@ -87,8 +87,6 @@ function parseIndex(name: string, declared: unknown, isUnique: boolean): Declare
   const [fields, { sparse }] = [checkFields(owner, options.fields), options];
   if (sparse !== undefined && typeof sparse !== 'boolean')
     throw new QuoinError('WRONG_ARGUMENTS', `sparse of ${owner} must be true or false`);
-  if (hasFields(declared) && fields.some((field) => field.includes('.') || field.includes('[]')))
-    throw new QuoinError('WRONG_ARGUMENTS', `${owner} takes top-level fields, and no paths or arrays`);
   return { name, fields, isUnique, sparse, nulls: sparse === true ? undefined : 'indexed' };
 }
 
@@ -161,6 +159,8 @@ export class TableLayout {
   readonly entryPrefix: string;
   /** This is set only if the declaration has no version of its own. */
   readonly #defaultVersion: number | undefined;
+  /** The indexed fields that look like a path. Only a row shows whether they are one. */
+  readonly #pathLikeFields: readonly string[];
   #version: number | undefined;
 
   /** Throws WRONG_ARGUMENTS. */
@@ -172,6 +172,11 @@ export class TableLayout {
     if (new Set(this.indexes.map((index) => index.name)).size < this.indexes.length)
       throw new QuoinError('WRONG_ARGUMENTS', `two indexes of table '${name}' have the same name`);
     this.indexedFields = [...new Set([...this.key, ...this.indexes.flatMap(({ fields }) => fields)])];
+    // Clients of 0.9 accept a path in the list form, so their tables must stay writable.
+    this.#pathLikeFields = [options.unique, options.indexes]
+      .flatMap((declared) => Object.values(declared ?? {}))
+      .flatMap((index) => ('fields' in index ? index.fields : []))
+      .filter((field) => field.includes('.') || field.includes('[]'));
     this.#defaultVersion = options.version === undefined ? DEFAULT_TABLE_VERSION : undefined;
     this.#version = this.#defaultVersion ?? options.version;
     if (this.version !== undefined && !(Number.isSafeInteger(this.version) && this.version >= 0))
@@ -210,6 +215,22 @@ export class TableLayout {
         'WRONG_ARGUMENTS',
         `the primary key of row ${quoteTuple(id)} of table '${this.name}' cannot change; delete the row and set another`,
       );
+  }
+
+  /** Throws WRONG_ARGUMENTS if an indexed name is a path into the row, because the index would take the field for missing. */
+  checkNoPaths(row: StoredFields | undefined): void {
+    for (const field of this.#pathLikeFields) {
+      if (row === undefined || Object.hasOwn(row, field)) continue;
+      let nested: unknown = row;
+      for (const name of field.replace(/\[\].*/s, '').split('.'))
+        nested = hasFields(nested) ? getOwnField(nested, name) : undefined;
+      if (nested !== undefined)
+        throw new QuoinError(
+          'WRONG_ARGUMENTS',
+          `an index of table '${this.name}' names '${field}', but takes top-level fields, and no paths or arrays`,
+          { remedy: 'Copy the value to a top-level field, and index that.' },
+        );
+    }
   }
 
   toIndexPrefix(name: string): string {

@@ -149,6 +149,7 @@ export class TableWriter {
 
   #bufferUnread({ id, stored }: EncodedRow, catalog: TableCatalog, ttlMs: RowTtl): boolean {
     const layout = this.#layout;
+    layout.checkNoPaths(stored);
     const bytes = toRowBytes(stored);
     this.#misses.offer(stored, bytes);
     const writes = [{ key: Buffer.from(layout.rowPrefix + id), value: bytes, mustBeAbsent: true }];

@@ -51,6 +51,7 @@ export class EntryWriter {
   async fillIndex(index: ListedIndex, rows: ReadonlyMap<string, TransactionEntry>): Promise<void> {
     const entries = [...rows].flatMap(([id, row]) => {
       const stored = tryParseFields(row.value);
+      this.#layout.checkNoPaths(stored);
       const key = this.#layout.toEntryKey(index, id, stored);
       return key === undefined ? [] : { id, row, key, isUnique: mustBeUnique(index, stored) };
     });
@@ -80,6 +81,7 @@ export class EntryWriter {
     const layout = this.#layout;
     invariant(this.#buffer.hasRead(Buffer.from(layout.catalogKey)), 'the commit of a row checks the catalog');
     invariant(stored === undefined || layout.toId(stored) === id, 'a row is stored under its primary key');
+    layout.checkNoPaths(stored);
     const before = old && tryParseFields(old.value);
     const changes = await Promise.all(
       indexes.map(async (index) => {
