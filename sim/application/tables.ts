@@ -138,6 +138,10 @@ export class TableApplication implements Application {
       await users.prepare();
     } catch (error) {
       if (hasErrorCode(error, 'LOCK_LOST')) return false;
+      // Each change of this schema has raised the version, so a stale row is one that the migration has missed.
+      const isStale =
+        hasErrorCode(error, 'NOT_SUPPORTED') && error.message.includes('an index would miss it');
+      instance.require(!isStale, 'migrations', String(error));
       throw error;
     }
     if (isNew) this.#world.count('preparedTables');
