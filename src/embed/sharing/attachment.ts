@@ -255,7 +255,11 @@ function createNotServedError(
   cause: Error,
 ): QuoinError {
   const message = `${directory} is in use by ${holder === undefined ? 'another process' : `the process with id ${holder}`}`;
-  if (isUnshared) return new QuoinError('DIRECTORY_IN_USE', `${message}, which does not share it`);
+  if (isUnshared)
+    return new QuoinError('DIRECTORY_IN_USE', `${message}, which does not share it`, {
+      remedy:
+        'A store with ports or with shared: false keeps its directory to itself. Use its URL, or stop it.',
+    });
   return new QuoinError('DIRECTORY_IN_USE', `${message}: ${cause.message}`, {
     cause,
     remedy: 'Resume that process if it is suspended, or raise the timeout if it is still starting.',

@@ -43,7 +43,7 @@ test('a backup of a shared directory is restored into an idle one that had ports
     node: { id: 'web' },
     cluster: { name: 'shop' },
   });
-  expect(await runTool(parent, 'get greeting --url ./target')).toMatch(/^1 .*DIRECTORY_IN_USE.*shared: true/);
+  expect(await runTool(parent, 'get greeting --url ./target')).toMatch(/^1 .*DIRECTORY_IN_USE.*Use its URL/);
   await target.close();
   expect(await runTool(parent, 'restore file --url ./target')).toMatch(/^0 .*restored 1 key/s);
   expect(await runTool(parent, 'get greeting --url ./target')).toBe('0 hello');
