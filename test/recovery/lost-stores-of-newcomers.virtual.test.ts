@@ -149,5 +149,5 @@ test('a primary that has the only state keeps it, although it is ahead and retur
 });
 
 testCaughtBugs({
-  'lost-store-ends-membership': "3 nodes with a 'raft' bucket first recover when two stores are 'gone'",
+  'lost-store-ends-membership': '3 nodes with a raft bucket first recover when two stores are gone',
 });
