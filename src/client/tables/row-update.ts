@@ -8,6 +8,7 @@
  * - hidden fields stay only in an object that is unchanged or was changed in place;
  * - if the schema accepts what the callback has returned, the input reads the same.
  */
+import { QuoinError } from '../../base/errors.js';
 import {
   alignWithOutput,
   copyPlainData,
@@ -47,6 +48,7 @@ const isSameScalar = (stored: unknown, read: unknown): boolean => toKeyScalar(st
 /** Also accepts what trimming, a change of case or a coercion makes of the stored value. */
 function isSimilarScalar(stored: unknown, read: unknown): boolean {
   if (getTypeTag(read) === 'Date') return isSameScalar(new Date(toKeyScalar(stored) as string), read);
+  if (typeof read === 'number' && typeof stored === 'string') return Number(stored) === read;
   const fold = (value: unknown): string => String(toKeyScalar(value)).trim().toLowerCase();
   return fold(stored) === fold(read);
 }
@@ -61,10 +63,13 @@ function isSameElement(stored: unknown, read: unknown, agrees = isSameScalar): b
 
 /** A schema may sort or filter an array, so an element's values count for more than its position. `merge` checks the result. */
 function findStoredElement(stored: readonly unknown[], read: readonly unknown[], at: number): unknown {
-  const isSame = (element: unknown): boolean => isSameElement(element, read[at]);
-  if (isSame(stored[at])) return stored[at];
-  const moved = stored.length > MAX_SEARCHED_ELEMENTS ? undefined : stored.find(isSame);
-  return moved ?? (stored.length === read.length ? stored[at] : undefined);
+  for (const agrees of [isSameScalar, isSimilarScalar]) {
+    const isSame = (element: unknown): boolean => isSameElement(element, read[at], agrees);
+    if (isSame(stored[at])) return stored[at];
+    const moved = stored.length > MAX_SEARCHED_ELEMENTS ? undefined : stored.find(isSame);
+    if (moved !== undefined) return moved;
+  }
+  return stored.length === read.length ? stored[at] : undefined;
 }
 
 function listChildren({ stored, read }: RowOrigin): [name: string, origin: RowOrigin][] {
@@ -84,6 +89,20 @@ function listHiddenNames({ stored, read }: RowOrigin): string[] {
   return hasFields(stored) && hasFields(read)
     ? Object.keys(stored).filter((name) => !Object.hasOwn(read, name))
     : [];
+}
+
+/** An element that is paired only by its position may be another one, so its hidden fields can be neither kept nor erased. */
+function checkElementPair(origin: RowOrigin): void {
+  const [hidden] = listHiddenNames(origin);
+  if (hidden === undefined || isSameElement(origin.stored, origin.read, isSimilarScalar)) return;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    `the callback of update changes an element of an array, whose stored field ${JSON.stringify(hidden)} the schema ignores, and the update would erase that field`,
+    {
+      remedy:
+        'Declare the elements with z.looseObject to keep it, or return a copy of the element to remove it.',
+    },
+  );
 }
 
 function retainHiddenFields(origin: RowOrigin, retained: RetainedFields): void {
@@ -169,11 +188,8 @@ export class RowUpdate {
       }
       if (!hasFields(part) || !hasFields(origin.stored) || isInstance(part)) return part;
       const isInPlace = this.#origins.get(part)?.read === origin.read;
-      return mergeFields(
-        part,
-        origin,
-        isInPlace && (!isElement || isSameElement(origin.stored, origin.read, isSimilarScalar)),
-      );
+      if (isInPlace && isElement) checkElementPair(origin);
+      return mergeFields(part, origin, isInPlace);
     };
     // The writer keeps the hidden fields of the row itself.
     return { input: mergeFields(returned, this.#before, false), retained };

@@ -105,6 +105,38 @@ describe('update', () => {
     expect(await openRaw().get(1)).toEqual({ id: 1, price: 1, mode: 'a', newer: 1, seed: row!.seed });
   });
 
+  test('keeps the ignored fields of an element whose number is stored as text, also if the schema sorts', async () => {
+    const lines = [
+      { sku: 'B', price: '12.50', note: 'second' },
+      { sku: 'A', price: '1.10', note: 'first' },
+    ];
+    await openRaw().set({ id: 1, lines });
+    const Line = z.object({ sku: z.string().toLowerCase(), price: z.coerce.number() });
+    const Sorted = z.array(Line).overwrite((all) => all.toSorted((one, other) => one.price - other.price));
+    await bucket.table('t', Row.extend({ lines: Sorted }), { key }).update(1, (row) => {
+      row.lines[0]!.price = 2;
+      return row;
+    });
+    expect(await openRaw().get(1)).toMatchObject({
+      lines: [{ price: 2, note: 'first' }, { note: 'second' }],
+    });
+  });
+
+  test('rejects a change in place that would erase the ignored fields of an element it cannot match', async () => {
+    const stored = { id: 1, lines: [{ state: 'unknown', count: 1, note: 'newer' }] };
+    await openRaw().set(stored);
+    const Line = z.object({ state: z.enum(['open']).catch('open'), count: z.int() });
+    const change = <Lines extends { lines: { count: number }[] }>(row: Lines): Lines => {
+      row.lines[0]!.count++;
+      return row;
+    };
+    const update = bucket.table('t', Row.extend({ lines: z.array(Line) }), { key }).update(1, change);
+    await expect(update).rejects.toMatchObject({ remedy: expect.stringContaining('z.looseObject') });
+    expect(await openRaw().get(1)).toEqual(stored);
+    await bucket.table('t', Row.extend({ lines: z.array(Line.loose()) }), { key }).update(1, change);
+    expect(await openRaw().get(1)).toMatchObject({ lines: [{ count: 2, note: 'newer' }] });
+  });
+
   test('keeps the ignored fields of an element that the schema normalizes and the callback changes in place', async () => {
     const line = { sku: ' A', day: '2027-01-05', count: 1, note: 'newer' };
     await openRaw().set({ id: 1, lines: [line] });
