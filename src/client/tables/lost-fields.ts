@@ -24,6 +24,8 @@ import { toKeyScalar } from './tuples.js';
 const MAX_TRACKED_FIELDS = 1000;
 /** The output of a schema may have cycles. */
 const MAX_TARGET_DEPTH = 16;
+const FALSE_TEXT = /^(false|no|n|off|disabled|0)$/i;
+const ISO_DATE = /^\d{4}-\d\d-\d\d/;
 const UNDECLARED_FIELD = 'a field that no schema declares';
 
 /** A field of one row whose value does not stay there. */
@@ -48,6 +50,12 @@ const listValues = (row: unknown, path: FieldPath): unknown[] =>
 /** A number that becomes text in its own field loses nothing, and neither does the reverse. */
 const toText = (value: unknown): unknown =>
   typeof value === 'number' || typeof value === 'boolean' ? String(value) : value;
+
+/** Returns NaN unless the value is a date, or the ISO text of one. */
+function parseTimeMs(value: unknown): number {
+  const text = toKeyScalar(value);
+  return typeof text === 'string' && ISO_DATE.test(text) ? Date.parse(text) : Number.NaN;
+}
 
 /** Returns whether `current` has all that `old` has, in the same order. It may have gained fields and elements. */
 function includesValue(current: unknown, old: unknown): boolean {
@@ -112,11 +120,14 @@ class RowComparison {
   #isReduced(path: FieldPath, old: readonly unknown[]): boolean {
     if (includesValue(listValues(this.#row.stored, path), old)) return false;
     const read = listValues(this.#row.value, path);
+    const [oldTimes, readTimes] = [old.map(parseTimeMs), read.map(parseTimeMs)];
+    if ([...oldTimes, ...readTimes].every(Number.isFinite)) return !includesValue(readTimes, oldTimes);
+    const isNegated = old.some((value, at) => read[at] === true && FALSE_TEXT.test(String(value)));
     const mayBeRounded = read.some((value) => Number.isInteger(value) && !Number.isSafeInteger(value));
     // Zero has no significant digits, so it would pass for another form of any text without digits.
     const isZeroed =
       read.includes(0) && old.some((value) => typeof value === 'string' && /^\D+$/.test(value));
-    return mayBeRounded || isZeroed || hidesValue(old, read);
+    return isNegated || mayBeRounded || isZeroed || hidesValue(old, read);
   }
 
   /** Returns whether the schema alone turns the old values into those that are read in the field, and loses nothing of them. */

@@ -77,6 +77,7 @@ describe.each(['prepare', 'rewrite'] as const)('%s', (method) => {
 test.each<[string, z.ZodType, unknown]>([
   ['shortens a text', z.string().transform((text) => text.slice(0, 6)), 'a long biography'],
   ['rounds a number', z.number().transform(Math.round), 12.75],
+  ['takes a flag for true', z.coerce.boolean(), 'false'],
   ['rounds a long id', z.coerce.number(), '12345678901234567891'],
   ['replaces a value', z.preprocess((value) => (typeof value === 'number' ? value : 0), z.number()), 'gold'],
 ])('a migration whose schema %s rejects until the field is dropped', async (_, field, stored) => {
@@ -87,6 +88,20 @@ test.each<[string, z.ZodType, unknown]>([
   expect(await openRaw().get(1)).toEqual({ id: 1, field: stored });
   await migrate(['field']);
   expect(await openRaw().get(1)).toEqual({ id: 1, field: field.parse(stored) });
+});
+
+test('a migration whose schema cuts a time to its day rejects', async () => {
+  await openRaw().set({ id: 1, at: '2027-01-05T10:30:00Z' });
+  const at = z.coerce.date().transform((date) => new Date(date.toISOString().slice(0, 10)));
+  const migration = bucket.table('guests', Id.extend({ at }), { key, version: 2 }).prepare();
+  await expect(migration).rejects.toThrow('would lose the values of "at"');
+});
+
+test('a migration needs no option for a schema that writes the same time in another form', async () => {
+  await openRaw().set({ id: 1, at: '2027-01-05T10:00:00Z' });
+  const at = z.string().transform((text) => new Date(text).toISOString());
+  await bucket.table('guests', Id.extend({ at }), { key, version: 2 }).prepare();
+  expect(Date.parse((await openRaw().get(1))?.at as string)).toBe(Date.UTC(2027, 0, 5, 10));
 });
 
 test('a migration needs no option for a schema that changes case, spacing or type', async () => {
