@@ -37,8 +37,8 @@ const SYMBOLS = /^(?:[^[\p{P}\p{S}]--[,;\|]]*[[\p{P}\p{S}]--[,;\|]]){4}/v;
 const BOOLEAN_TEXT = /^(true|false|yes|no|y|n|on|off|enabled|disabled|0|1)$/i;
 /** The security code of a card has three digits. */
 const MIN_SECRET_LENGTH = 3;
-/** Such as `15 minutes`. */
-const NUMBER_WITH_UNIT = /^[\d.]{1,8} ?\p{L}+$/u;
+/** Such as `15 minutes` or `1h 30m 15s`. */
+const NUMBER_WITH_UNIT = /^[\d.]{1,8} ?\p{L}+( [\d.]{1,2} ?\p{L}+){0,3}$/u;
 /** Such as `1h 30m`. A longer text that becomes a number may be the number of a card. */
 const MAX_QUANTITY_LENGTH = 8;
 /** An instance that has such a long text in a public field may have digested its value. */

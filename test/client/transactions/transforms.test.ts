@@ -221,6 +221,11 @@ describe('an ordinary schema', () => {
       z.string().transform((text) => Number.parseInt(text, 10) * 60_000),
       '15 minutes',
     ],
+    [
+      'parses a duration of several units',
+      z.string().transform((text) => Number.parseInt(text, 10) * 3_600_000),
+      '1 hour 30 minutes',
+    ],
     ['parses JSON', z.string().transform((text): unknown => JSON.parse(text)), '{"text":"one\\ntwo"}'],
     ['parses a URL', z.string().transform((text) => new URL(text)), 'https://example.com:443/é'],
     ['decodes bytes', z.base64().transform((text) => Buffer.from(text, 'base64')), 'c2VzYW1l'],
