@@ -2,7 +2,7 @@
 
 import { invariant, QuoinError } from '../../base/errors.js';
 import { unlessAborted } from '../signals.js';
-import { rejectOuterCall, runOutside, runTransactionCallback } from '../transactions/outer-calls.js';
+import { isInsideTransaction, runOutside, runTransactionCallback } from '../transactions/outer-calls.js';
 import type { Transaction } from '../transactions/types.js';
 import type { JobDeliveries } from './deliveries.js';
 import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
@@ -12,8 +12,6 @@ import { refuseJob } from './refused-jobs.js';
 import type { RunningJob } from './types.js';
 
 const INVALID_JOB_ADVICE = "; with whenInvalid: 'wait', such a job waits for a worker with a newer schema";
-const NESTED_COMPLETION_REMEDY =
-  "A job's complete is a transaction itself. Replace transaction((tx) => …) with complete((tx) => …).";
 
 /** It never throws. `isWaiting` says that the job has not failed, but waits for a newer worker. */
 export type ReportJobError = (error: unknown, id?: string, isWaiting?: boolean) => void;
@@ -23,6 +21,18 @@ export interface JobHandling<Value> {
   readonly decode: (id: string, raw: string) => Promise<Value>;
   readonly handler: (job: RunningJob<Value>) => unknown;
   readonly report: ReportJobError;
+}
+
+/** The job would be gone even if the enclosing transaction then had a conflict or a rollback. */
+function explainNestedCompletion(): QuoinError {
+  return new QuoinError(
+    'WRONG_ARGUMENTS',
+    "a job's complete is a transaction itself, and is called inside another",
+    {
+      remedy:
+        'Replace transaction((tx) => …) with complete((tx) => …). For another bucket, call complete after its transaction.',
+    },
+  );
 }
 
 export class JobExecution<Value> {
@@ -151,7 +161,7 @@ export class JobExecution<Value> {
         return this.#timeout === undefined ? result : unlessAborted(result, this.#timeout);
       };
       const completion = (async () => {
-        rejectOuterCall(jobs.bucket, NESTED_COMPLETION_REMEDY);
+        if (isInsideTransaction()) throw explainNestedCompletion();
         return await jobs.complete(attempt, runWork);
       })();
       this.#completion = completion;

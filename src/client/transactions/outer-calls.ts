@@ -11,8 +11,6 @@ import { type BucketIdentity, isSameBucket } from '../bucket/identity.js';
 import { CallbackScopes } from '../callback-scopes.js';
 
 const CALLBACKS = new CallbackScopes<BucketIdentity>();
-const USE_TX =
-  'Use tx, tx.table(table) or tx.queue(queue), and pass tx to the functions that the callback calls. If the call is meant to be separate, wrap it: db.outside(() => …).';
 
 /** Runs the application's callback of a transaction on this bucket. */
 export function runTransactionCallback<Result>(
@@ -23,13 +21,20 @@ export function runTransactionCallback<Result>(
 }
 
 /** Throws WRONG_ARGUMENTS inside the callback of a transaction on this bucket. */
-export function rejectOuterCall(bucket: BucketIdentity, remedy = USE_TX): void {
+export function rejectOuterCall(bucket: BucketIdentity): void {
   if (!CALLBACKS.isAnyRunning || !CALLBACKS.list().some((running) => isSameBucket(running, bucket))) return;
   throw new QuoinError(
     'WRONG_ARGUMENTS',
     `a transaction's callback uses bucket '${bucket.name}' through an outer handle instead of tx, so the call would not be part of the transaction`,
-    { remedy },
+    {
+      remedy:
+        'Use tx, tx.table(table) or tx.queue(queue), and pass tx to the functions that the callback calls. If the call is meant to be separate, wrap it: db.outside(() => …).',
+    },
   );
+}
+
+export function isInsideTransaction(): boolean {
+  return CALLBACKS.list().length > 0;
 }
 
 export function runOutside<Result>(work: () => Result): Result {

@@ -208,26 +208,30 @@ describe.each(['an embedded node', 'the Redis protocol'] as const)('over %s', (w
     expect([errors, await bucket.getText('key')]).toMatchObject([[OUTER], 'mailed']);
   });
 
-  test('complete rejects inside a transaction, whose rollback would lose the work of the job', async () => {
-    const mails = bucket.queue('mails', z.string(), { attempts: 1 });
-    await mails.add('hello');
-    const onError = vi.fn();
-    const worker = mails.work(
-      ({ complete }) =>
-        bucket.transaction(async (tx) => {
-          tx.set('key', 'mailed');
-          await complete();
-          throw new Error('rolled back');
-        }),
-      { onError },
-    );
-    await worker.idle();
-    await worker.stop();
-    expect([await mails.counts(), onError.mock.lastCall?.[0]]).toMatchObject([
-      { dead: 1 },
-      { code: 'WRONG_ARGUMENTS', remedy: expect.stringContaining('complete((tx)') },
-    ]);
-  });
+  test.each(['its own', 'another'])(
+    'complete rejects inside a transaction of %s bucket, whose rollback would lose the work of the job',
+    async (which) => {
+      const changed = which === 'another' ? other : bucket;
+      const mails = bucket.queue('mails', z.string(), { attempts: 1 });
+      await mails.add('hello');
+      const onError = vi.fn();
+      const worker = mails.work(
+        ({ complete }) =>
+          changed.transaction(async (tx) => {
+            tx.set('key', 'mailed');
+            await complete();
+            throw new Error('rolled back');
+          }),
+        { onError },
+      );
+      await worker.idle();
+      await worker.stop();
+      expect([await mails.counts(), onError.mock.lastCall?.[0]]).toMatchObject([
+        { dead: 1 },
+        { code: 'WRONG_ARGUMENTS', remedy: expect.stringContaining('complete((tx)') },
+      ]);
+    },
+  );
 });
 
 test('a scheduled job is not blamed on the callback that has scheduled it through another client', async () => {
