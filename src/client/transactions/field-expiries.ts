@@ -29,17 +29,24 @@ export function toFieldWrite(
 
 const pickFields = (pairs: readonly Buffer[]): Buffer[] => pairs.filter((_arg, at) => at % 2 === 0);
 
-/** Returns the fields that the step overwrites without ever deleting them or choosing their expiry. */
-function listOverwrittenFields({ commands }: TransactionStep): Buffer[] {
-  const overwritten = commands.flatMap(({ name, args }) => (name === 'HSET' ? pickFields(args) : []));
-  const chosen = commands.flatMap(({ name, args }) => {
-    if (name !== 'HSETEX') return name === 'HDEL' ? args : [];
-    // `KEEPTTL` cannot bring back an expiry that another write has removed.
-    if (String(args[0]) === 'KEEPTTL') return [];
-    return pickFields(args.slice(args.findIndex((arg) => String(arg) === FIELDS) + 2));
-  });
-  const names = new Set(chosen.map((field) => field.toString('latin1')));
-  return overwritten.filter((field) => !names.has(field.toString('latin1')));
+/** Returns the fields that lose an expiry: `stored` if the store has one, `given` the one that an earlier write of the step has set. */
+function listOverwrittenFields({ commands }: TransactionStep): Record<'stored' | 'given', Buffer[]> {
+  // A field without an entry still has its stored expiry.
+  const states = new Map<string, 'expires' | 'permanent' | 'stored' | 'given'>();
+  for (const { name, args } of commands) {
+    const option = name === 'HSETEX' ? String(args[0]) : undefined;
+    if (option === 'KEEPTTL' || (option === undefined && name !== 'HSET' && name !== 'HDEL')) continue;
+    const pairs = option === undefined ? args : args.slice(option === FIELDS ? 2 : 4);
+    for (const field of name === 'HDEL' ? args : pickFields(pairs)) {
+      const text = field.toString('latin1');
+      const state = states.get(text);
+      if (name !== 'HSET') states.set(text, option === 'PX' ? 'expires' : 'permanent');
+      else states.set(text, state === 'expires' ? 'given' : (state ?? 'stored'));
+    }
+  }
+  const list = (wanted: string): Buffer[] =>
+    [...states].flatMap(([text, state]) => (state === wanted ? [Buffer.from(text, 'latin1')] : []));
+  return { stored: list('stored'), given: list('given') };
 }
 
 export function mayLoseFieldExpiry({ expected, write, commands }: TransactionStep): boolean {
@@ -52,11 +59,13 @@ async function checkHash(
   signal?: AbortSignal,
 ): Promise<void> {
   const { key } = step;
-  const fields = listOverwrittenFields(step);
-  if (fields.length === 0) return;
-  const args = [key, Buffer.from(FIELDS), Buffer.from(String(fields.length)), ...fields];
-  const reply = await source.runCommand({ name: 'HPTTL', key, args, isWrite: false }, { signal });
-  const lost = fields[decodeListReply(reply).findIndex((ttlMs) => decodeIntegerReply(ttlMs) >= 0)];
+  const { stored, given } = listOverwrittenFields(step);
+  let [lost] = given;
+  if (lost === undefined && stored.length > 0) {
+    const args = [key, Buffer.from(FIELDS), Buffer.from(String(stored.length)), ...stored];
+    const reply = await source.runCommand({ name: 'HPTTL', key, args, isWrite: false }, { signal });
+    lost = stored[decodeListReply(reply).findIndex((ttlMs) => decodeIntegerReply(ttlMs) >= 0)];
+  }
   if (lost !== undefined)
     throw new LostExpiryError(key, `the field ${quoteKeyText(lost)} of the hash ${quoteKeyText(key)}`);
 }

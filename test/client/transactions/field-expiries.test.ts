@@ -32,6 +32,13 @@ describe.each(['an embedded node', 'the Redis protocol', 'HTTP'] as const)('over
     ['setMany', (hash) => hash.setMany({ bob: '2', ada: '2' })],
     ['set of JSON', (hash) => hash.json().set('ada', 2)],
     [
+      'set after one with a TTL',
+      (hash) => {
+        hash.set('bob', '2', { ttlMs: HOUR_MS });
+        hash.set('bob', '3');
+      },
+    ],
+    [
       'set before one with keepTtl',
       (hash) => {
         hash.set('ada', '2');
