@@ -34,7 +34,7 @@ import {
   readLayout,
   writeLayout,
 } from './cluster-layout.js';
-import { checkStoreDirectory, holdsStore } from './directory-path.js';
+import { checkStoreDirectory, holdsStore, holdsWholeStore } from './directory-path.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { addressesFrom, freeAddresses, START_ATTEMPTS } from './ports.js';
 import { type StartNodeOptions, toNodeConfiguration } from './start.js';
@@ -219,7 +219,7 @@ function checkNames(options: StartClusterOptions): void {
 
 function checkDirectory(dir: string): void {
   const first = nodeDirectory(dir, 0);
-  if (holdsStore(dir) && !holdsStore(first))
+  if (holdsWholeStore(dir) && !holdsStore(first))
     throw new QuoinError('FOREIGN_DIRECTORY', `${resolve(dir)} holds the store of a single node`, {
       remedy: 'Open it with new Quoin or startNode, or give startCluster another dir.',
     });

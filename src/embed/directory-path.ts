@@ -71,11 +71,15 @@ function findSlipInNewFolders(directory: string): string | undefined {
   return describeSlip(basename(directory)) ?? findSlipInNewFolders(parent);
 }
 
+/** One of the files alone may be the project's own. */
+export function holdsWholeStore(directory: string): boolean {
+  return STORE_FILES.every((file) => existsSync(join(directory, file)));
+}
+
 function findEnclosingStore(directory: string): string | undefined {
   const parent = dirname(directory);
   if (parent === directory) return undefined;
-  // One of the files alone may be the project's own.
-  return STORE_FILES.every((file) => existsSync(join(parent, file))) ? parent : findEnclosingStore(parent);
+  return holdsWholeStore(parent) ? parent : findEnclosingStore(parent);
 }
 
 /** Returns the absolute path. Throws WRONG_ARGUMENTS or FOREIGN_DIRECTORY, but never for a store that exists. */

@@ -104,6 +104,13 @@ test('startCluster in the directory of a single node names the way to open it', 
   });
 });
 
+test("startCluster takes a folder with the project's own cluster.json for no store", async () => {
+  mkdirSync('infra');
+  writeFileSync('infra/cluster.json', '{}');
+  // The count is checked after the directory, so no node starts.
+  await expect(startCluster({ dir: './infra', nodes: 0 })).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
+});
+
 test('a backup of a directory without a store rejects, and creates nothing', async () => {
   await using db = new Quoin('./.data/quoin');
   await expect(db.backup('shop.backup')).rejects.toMatchObject({ code: 'FOREIGN_DIRECTORY' });
