@@ -76,19 +76,23 @@ test('a transfer whose random id collides with an open one starts in the next ti
   expect(countRequests()).toBe(2);
 });
 
-/** Returns the last chunk of transfer 1, which ends after an early part of the slot. */
-function encodeBrokenChunk(): Buffer {
+/** Returns the last chunk of transfer 1, which ends after an early part of the slot, or has none of it. */
+function encodeLastChunk(hasPart: boolean): Buffer {
   const writer = new ByteWriter();
   // These are the transfer, the number, the mark of the last chunk, the index, the term and the count of buckets.
   for (const field of [1, 0, 1, 0, 0, 0]) writer.u8(field);
-  writer.u32(1);
+  writer.u32(Number(hasPart));
+  if (!hasPart) return writer.take();
   writer.u16(SLOT);
   writer.u8(CONTENT.part);
   writer.u32(0);
   return writer.take();
 }
 
-test('the parts of a member that keeps breaking off are no progress for a log that waits', () => {
+test.each([
+  ['keeps breaking off are no progress', [true, true, true, true, true], 2000],
+  ['has only refused before are progress', [false, false, false, false, true], 5000],
+])('the parts of a member that %s for a log that waits', (_name, haveParts, progressMs) => {
   const { importer, clock, machine } = createNode();
   machine.transfers.installSlotPart = () => {};
   const slotImport: unknown = {
@@ -97,10 +101,11 @@ test('the parts of a member that keeps breaking off are no progress for a log th
   };
   // The importer reads only these fields of the entry.
   expect(importer.awaitImport(slotImport as Parameters<SlotImporter['awaitImport']>[0])).toBe(true);
-  for (clock.nowMs = 1000; clock.nowMs <= 5000; clock.nowMs += 1000) {
+  for (const hasPart of haveParts) {
+    clock.nowMs += 1000;
     importer.tick(clock.nowMs);
-    importer.onChunk('n2', encodeBrokenChunk());
+    importer.onChunk('n2', encodeLastChunk(hasPart));
     importer.tick(clock.nowMs);
   }
-  expect(importer.awaitedDataAtMs).toBe(2000);
+  expect(importer.awaitedDataAtMs).toBe(progressMs);
 });

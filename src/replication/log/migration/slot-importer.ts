@@ -67,7 +67,9 @@ interface IncomingSlot extends MigratingSlot {
   nextRequestMs: number;
   /** The members of the source that have said that they do not have the slot. */
   goneAt: readonly NodeId[];
-  /** How often each member has ended a transfer without the end of the slot. */
+  /** The transfer that has last brought a part of the slot. */
+  partsFrom?: ImportTransfer;
+  /** How often each member has ended a transfer after some parts, without the end of the slot. */
   readonly brokenTransfers: Map<NodeId, number>;
 }
 
@@ -279,7 +281,8 @@ export class SlotImporter implements SlotTarget {
     if (receiver !== undefined) {
       receiver.tick(nowMs);
       const { brokenTransfers } = incoming;
-      if (receiver.isOver) brokenTransfers.set(receiver.from, (brokenTransfers.get(receiver.from) ?? 0) + 1);
+      if (receiver.isOver && incoming.partsFrom === incoming.transfer)
+        brokenTransfers.set(receiver.from, (brokenTransfers.get(receiver.from) ?? 0) + 1);
       if (receiver.isOver || nowMs - receiver.lastHeardMs >= SILENCE_MS) {
         this.#endTransfer(incoming);
         incoming.nextRequestMs = nowMs + RETRY_MS;
@@ -441,6 +444,7 @@ export class SlotImporter implements SlotTarget {
     const { machine } = this.#replica;
     const incoming = this.#findReceiving(slot);
     if (incoming?.transfer === undefined) return;
+    incoming.partsFrom = incoming.transfer;
     const brokenCount = incoming.brokenTransfers.get(incoming.transfer.receiver.from) ?? 0;
     if (this.#awaited.has(slot) && brokenCount < MAX_BROKEN_TRANSFERS) this.awaitedDataAtMs = this.#nowMs;
     if (machine.incomingSlots.has(slot)) machine.transfers.installSlotPart(slot, new ByteReader(part));
