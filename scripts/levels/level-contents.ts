@@ -18,6 +18,7 @@ export const RECORDS = join(ROOT, 'test', 'levels');
 
 /** The folders with what nodes store and send to each other. */
 const FOLDERS = [
+  'base/watch',
   'cluster',
   'engine',
   'wal',
