@@ -14,7 +14,8 @@ const PAUSE_MS = 200;
 
 const [path = '', folder = ''] = process.argv.slice(-2);
 const { startNode } = (await import(pathToFileURL(join(folder, 'dist/src/index.js')).href)) as typeof Quoin;
-const options = parse(readFileSync(path, 'utf8')) as Quoin.StartNodeOptions;
+// The file has a log format, which only a server takes.
+const options = { ...(parse(readFileSync(path, 'utf8')) as Quoin.StartNodeOptions), log: {} };
 
 const stopping = new AbortController();
 for (const event of ['SIGTERM', 'disconnect']) process.once(event, () => stopping.abort());
