@@ -18,7 +18,7 @@ const EXPLICIT_PATH = /^(?!\/\/[^/]*[:@])(\.|[/\\]|[a-z]:[/\\])/i;
 const ABSOLUTE_FILE_URL = /^file:([a-z]:)?[/\\]/i;
 /** What env files, shells and templates leave in the name of a folder. */
 const SLIPS: readonly (readonly [pattern: RegExp, description: string])[] = [
-  [/^\s*["'`“]|["'`”]\s*$/, 'has quotes, which an env file may have kept'],
+  [/^\s*["'`\u201c]|["'`\u201d]\s*$/, 'has quotes, which an env file may have kept'],
   [/\p{Cc}|^\p{Cf}|\p{Cf}$/u, 'has an invisible character, such as the line ending of an env file'],
   [/^\s|\s$/, 'begins or ends with white space'],
   [/\s#(\s|\p{L})|[;,]$/u, 'ends with a comment or a separator, which an env file may have kept'],

@@ -258,7 +258,7 @@ function createNotServedError(
   if (isUnshared)
     return new QuoinError('DIRECTORY_IN_USE', `${message}, which does not share it`, {
       remedy:
-        'A store with ports or with shared: false keeps its directory to itself. Use its URL, or stop it.',
+        'A store with ports or with { shared: false } keeps its directory to itself. Use its URL, or stop it.',
     });
   return new QuoinError('DIRECTORY_IN_USE', `${message}: ${cause.message}`, {
     cause,
