@@ -95,7 +95,9 @@ function load(): { readonly root: protobuf.Root; readonly files: readonly Schema
     };
   });
   for (const { messageType } of file) useCamelCase(messageType);
-  const root = protobuf.Root.fromDescriptor({ file: set.file });
+  const root = protobuf.Root.fromDescriptor({
+    file: Reflect.get(set, 'file') as descriptor.IFileDescriptorProto[],
+  });
   root.resolveAll();
   forgetDefaults(root);
   return { root, files };
