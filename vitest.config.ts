@@ -118,6 +118,8 @@ export default defineConfig({
     teardownTimeout: 10_000,
     coverage: { include: ['src/**/*.ts'], reporter: ['text', 'html', 'json'], reportOnFailure: true },
     projects: Object.entries(PROJECTS).map(([name, options]) => ({
+      // The runner would otherwise load this file again for each project.
+      extends: false,
       resolve: { alias: MEASURES_COVERAGE ? [] : [COMPILED_SOURCES] },
       test: {
         ...options,
