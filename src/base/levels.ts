@@ -11,7 +11,7 @@ export const FIRST_LEVEL = 1;
 
 /** It does not rise, because the data of every earlier release must open. */
 export const LOWEST_LEVEL = 1;
-export const HIGHEST_LEVEL = 5;
+export const HIGHEST_LEVEL = 6;
 
 /** A version of Quoin, and the levels that it speaks. */
 export interface Release {

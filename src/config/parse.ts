@@ -97,6 +97,7 @@ function fromDocument(
       topology,
       join: cluster.join,
       founding: cluster.founding,
+      ...(cluster.secret.length === 0 ? {} : { secrets: cluster.secret }),
       ...(topology === 'static' ? { shards: cluster.shards, shardsFile: fileName } : {}),
       replicas: cluster.replicas,
       placement: topology === 'chord' ? 'ring' : placement,
@@ -210,6 +211,7 @@ function securityFrom({
   origins,
   hosts,
   httpOnRespPort,
+  trustedNetwork,
 }: ConfigurationDocument['security']): Pick<NodeConfiguration, 'security'> {
   const security: SecurityConfiguration = {
     ...(tls === undefined ? {} : { tls: tlsFrom(tls) }),
@@ -218,6 +220,7 @@ function securityFrom({
     ...(origins.length === 0 ? {} : { origins }),
     ...(hosts.length === 0 ? {} : { hosts }),
     ...(httpOnRespPort ? {} : { httpOnRespPort }),
+    ...(trustedNetwork ? { trustedNetwork } : {}),
   };
   return Object.keys(security).length === 0 ? {} : { security };
 }

@@ -52,6 +52,7 @@ export function toConfigurationDocument(configuration: NodeConfiguration): Secti
   const { node, listen, advertise, cluster, storage, quorum, buckets, limits, log, slack, security } =
     configuration;
   const {
+    secrets: _secrets,
     electionTimeoutMs,
     leaderSilenceMs,
     heartbeatIntervalMs,

@@ -342,6 +342,7 @@ export const configurationSchema = z.strictObject({
       topology: enumSetting(TOPOLOGY_NAMES).default('managed'),
       join: listSetting(address).default([]),
       founding: enumSetting(FOUNDING_RULES).default('majority'),
+      secret: listSetting(text('a text')).default([]),
       shards: z.array(shardSchema, { error: () => 'must be a list of shards' }).default([]),
       replicas: integer(1, 16).default(3),
       placement: enumSetting(PLACEMENT_NAMES).default('balanced'),
@@ -430,6 +431,7 @@ export const configurationSchema = z.strictObject({
       origins: listSetting(origin).default([]),
       hosts: listSetting(host).default([]),
       httpOnRespPort: onOrOff.default(true),
+      trustedNetwork: onOrOff.default(false),
     })
     .prefault({}),
   limits: z

@@ -67,6 +67,8 @@ export interface SecurityConfiguration {
   readonly hosts?: readonly string[];
   /** Whether the Redis port also serves the HTTP requests of Quoin's clients. Default: true. */
   readonly httpOnRespPort?: boolean;
+  /** Whether clients and peers beyond loopback are served without a password or a proof. Default: false. */
+  readonly trustedNetwork?: boolean;
 }
 
 export interface SentinelConfiguration {
@@ -119,6 +121,8 @@ export interface NodeConfiguration {
     readonly join: readonly string[];
     /** Which of the nodes in `join` it takes to form a cluster. */
     readonly founding: FoundingRule;
+    /** The values of `cluster.secret`. This node proves the first, and accepts a proof of any. Absent: none. */
+    readonly secrets?: readonly string[];
     /** Topology `static`: the members of the cluster. The other keys of this section that concern membership are derived from it. */
     readonly shards?: readonly ShardDescription[];
     /** The file that describes the shards, as messages name it. */

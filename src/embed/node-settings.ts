@@ -25,6 +25,7 @@ export interface NodeSettings {
     readonly topology?: 'managed' | 'static' | 'chord' | undefined;
     readonly join?: readonly string[] | undefined;
     readonly founding?: 'majority' | 'all' | undefined;
+    readonly secret?: readonly string[] | undefined;
     readonly shards?: readonly {
       readonly name: string;
       readonly address: string;
@@ -81,6 +82,7 @@ export interface NodeSettings {
     readonly origins?: readonly string[] | undefined;
     readonly hosts?: readonly string[] | undefined;
     readonly httpOnRespPort?: boolean | undefined;
+    readonly trustedNetwork?: boolean | undefined;
   };
   readonly limits?: {
     readonly memory?: string | number | undefined;

@@ -4,6 +4,8 @@ import { configurationSchema } from '../../config/schema.js';
 
 const SETTINGS = [
   ['QUOIN_FOUNDING', 'cluster', 'founding'],
+  ['QUOIN_CLUSTER_SECRET', 'cluster', 'secret'],
+  ['QUOIN_TRUSTED_NETWORK', 'security', 'trustedNetwork'],
   ['QUOIN_HTTP_ON_RESP_PORT', 'security', 'httpOnRespPort'],
   ['QUOIN_SENTINEL', 'listen', 'sentinel'],
   ['QUOIN_SENTINEL_ANNOUNCE', 'sentinel', 'announce'],
