@@ -142,6 +142,8 @@ export function buildConfiguration(start: NodeStart): NodeConfiguration {
       join: start.joins
         ? addresses.filter((other) => other !== address).slice(0, MAX_CONTACTS)
         : start.firstAddresses,
+      // The presets cover the default. A majority also runs the votes of the founding.
+      founding: 'majority',
       raiseLevelAfterMs: RAISE_LEVEL_AFTER_MS,
       leaseReads: swarm.leaseReads,
       electionTimeoutMs: swarm.electionTimeoutMs,

@@ -341,7 +341,7 @@ export const configurationSchema = z.strictObject({
       name: name('a cluster name', 64).default('quoin'),
       topology: enumSetting(TOPOLOGY_NAMES).default('managed'),
       join: listSetting(address).default([]),
-      founding: enumSetting(FOUNDING_RULES).default('majority'),
+      founding: enumSetting(FOUNDING_RULES).default('all'),
       secret: listSetting(text('a text')).default([]),
       shards: z.array(shardSchema, { error: () => 'must be a list of shards' }).default([]),
       replicas: integer(1, 16).default(3),

@@ -275,7 +275,7 @@ export function defaultConfiguration(changes: Partial<NodeConfiguration> = {}): 
       name: 'quoin',
       topology: 'managed',
       join: [],
-      founding: 'majority',
+      founding: 'all',
       replicas: 3,
       placement: 'balanced',
       leaseReads: false,

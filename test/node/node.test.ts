@@ -14,7 +14,7 @@ describe('a cluster', () => {
     expect(first.status.state()).toEqual({
       phase: 'starting',
       reason:
-        'waiting for node-2:9001 (nothing listens there); a majority is up, and forms the cluster without the others soon',
+        'waiting for node-2:9001 (nothing listens there); a new cluster begins only with all 3 first nodes (cluster.founding), because a missing one may have the data of an existing cluster',
     });
     expect(first.status.map()).toBeUndefined();
     // The cluster may have users that this node has lost with its data directory.

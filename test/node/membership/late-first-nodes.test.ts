@@ -1,13 +1,14 @@
-/** A cluster that begins while one of its first nodes is missing, which comes later with the same configuration. */
+/** With `cluster.founding: majority`, a cluster begins while one of its first nodes is missing, which comes later. */
 import { expect, test } from 'vitest';
 import type { BucketSpecification } from '../../../src/cluster/map.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 
 const RING_BUCKET: BucketSpecification = { ...SPREAD_BUCKET, replication: 'quorum' };
+const MAJORITY = { founding: 'majority' } as const;
 
 test.each([
-  { topology: 'managed', buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] },
-  { topology: 'chord', buckets: [RING_BUCKET, EVENTUAL_BUCKET] },
+  { ...MAJORITY, topology: 'managed', buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] },
+  { ...MAJORITY, topology: 'chord', buckets: [RING_BUCKET, EVENTUAL_BUCKET] },
 ] as const)('a $topology cluster begins with two of three nodes, and takes in the third', async (options) => {
   const world = new NodeWorld(`late ${options.topology}`, 3, { keys: 'spread' });
   const [first, second] = [await world.start(0, options), await world.start(1, options)];
@@ -51,16 +52,20 @@ test.each([
 
 test('a cluster begins as soon without the first address of the list', async () => {
   const world = new NodeWorld('late first', 3, { keys: 'spread' });
-  const nodes = [await world.start(1), await world.start(2)];
+  const nodes = [await world.start(1, MAJORITY), await world.start(2, MAJORITY)];
   await world.until('both are ready', () => nodes.every((node) => node.status.ready()), 10_000);
 });
 
 test('first nodes that start one after the other all begin the cluster', async () => {
   const world = new NodeWorld('one by one', 5, { keys: 'spread' });
-  const nodes = [await world.start(0), await world.start(1), await world.start(2)];
+  const nodes = [
+    await world.start(0, MAJORITY),
+    await world.start(1, MAJORITY),
+    await world.start(2, MAJORITY),
+  ];
   for (const number of [3, 4]) {
     await world.pass(4000);
-    nodes.push(await world.start(number));
+    nodes.push(await world.start(number, MAJORITY));
   }
   await world.until('it has begun', () => nodes[0]!.status.map() !== undefined);
   expect(nodes[0]!.status.map()!.nodes).toHaveLength(5);
