@@ -46,7 +46,7 @@ function planGroups(count: number, { say }: Run): ClusterOptions {
         machine: 0,
         settings: () => ({
           node: { weight: index % MEMBERS === 0 ? 1 : NO_SLOTS },
-          buckets: [{ name: CLIENTS.bucket, replication: 'mencius' }],
+          buckets: [{ name: CLIENTS.bucket, replication: 'mencius', keys: 'spread' }],
           // A checkpoint would fall into the rounds of only one of the two clusters.
           storage: { checkpointInterval: '24h' },
         }),

@@ -12,7 +12,7 @@ import type { BucketChanges, BucketSpecification } from '../cluster/map.js';
 import type { EngineKind } from '../engine/engines.js';
 import { findReplication } from '../keyspace/replication-kinds/index.js';
 import type { RetentionPolicy } from '../keyspace/types.js';
-import { holdsReplication, type TopologyName } from '../topology/names.js';
+import { canKeepKeysTogether, holdsReplication, type TopologyName } from '../topology/names.js';
 import { type ConfigIssue, joinIssues, keyAndMessage, toIssues } from './issues.js';
 import {
   type BucketChangesDocument,
@@ -23,28 +23,19 @@ import {
 import { DEFAULT_BUCKETS, FIRST_BUCKETS, STANDING_BUCKETS } from './types.js';
 import { unsupportedInBucket } from './unsupported.js';
 
+type Keys = BucketSpecification['keys'];
+
 /** Bucket settings that cannot be changed while the bucket holds data. */
 const FIXED: readonly string[] = ['name', 'replication', 'engine', 'keys'];
 
 /** Parses a bucket. Throws WRONG_ARGUMENTS for invalid input and NOT_SUPPORTED for features that this version lacks. */
 export function parseBucket(value: unknown): BucketSpecification {
-  return specificationFrom(checkBucket(value));
-}
-
-/** Like `parseBucket`, for a bucket that may exist: `default` is read as in a configuration file, and a named `spread` is kept. */
-export function parseWantedBucket(value: unknown): BucketSpecification {
-  const bucket = checkBucket(value);
-  const { keys } = bucket;
-  return { ...specificationFrom(withKeys(bucket, ['default'])), ...(keys && { keys }) };
-}
-
-function checkBucket(value: unknown): BucketDocument {
   const parsed = bucketSchema.safeParse(value, { jitless: true });
   if (!parsed.success) throw wrong(toIssues(parsed.error, bucketSchema, value));
   const unsupported = unsupportedInBucket(parsed.data);
   if (unsupported.length > 0)
     throw new QuoinError('NOT_SUPPORTED', joinIssues(unsupported.map(keyAndMessage)));
-  return parsed.data;
+  return withDefaultKeys(parsed.data, usualKeys(parsed.data));
 }
 
 /** Parses changes of a bucket. Throws WRONG_ARGUMENTS for invalid input and BUCKET_UNCHANGEABLE for keys that cannot be changed. */
@@ -71,10 +62,16 @@ export function initialBuckets(
   databases?: number,
 ): BucketSpecification[] {
   const databaseNames = Array.from({ length: databases ?? 1 }, (_, index) => formatDatabaseName(index));
-  const described = documents
-    .map((bucket) => withKeys(bucket, databaseNames))
-    .map(specificationFrom)
-    .map(withAcks);
+  const builtIn = databases === undefined ? [...FIRST_BUCKETS, ...STANDING_BUCKETS] : [];
+  const chooseKeys = (bucket: BucketDocument): Keys => {
+    if (!canKeepKeysTogether(topology)) return 'spread';
+    // An entry that only changes the settings of a built-in bucket leaves its keys where they are.
+    const own = builtIn.find(
+      ({ name, replication }) => name === bucket.name && replication === bucket.replication,
+    );
+    return own === undefined ? usualKeys(bucket) : own.keys;
+  };
+  const described = documents.map((bucket) => withDefaultKeys(bucket, chooseKeys(bucket))).map(withAcks);
   const inFile = ({ name }: { readonly name: string }): BucketSpecification | undefined =>
     described.find((bucket) => bucket.name === name);
   const first = FIRST_BUCKETS.map((bucket) => {
@@ -105,10 +102,14 @@ function withAcks(bucket: BucketSpecification): BucketSpecification {
   return bucket.replication === 'primary' ? { ...bucket, primary: bucket.primary ?? { acks: 1 } } : bucket;
 }
 
-/** Redis clients use `default` and the numbered databases, so transactions there may use any keys unless the file says otherwise. */
-function withKeys(bucket: BucketDocument, databaseNames: readonly string[]): BucketDocument {
-  const isUsual = databaseNames.includes(bucket.name) && bucket.replication === 'raft';
-  return { ...bucket, keys: bucket.keys ?? (isUsual ? 'together' : 'spread') };
+/** Commands and transactions are atomic over any keys, wherever the replication has transactions. */
+function usualKeys({ replication }: BucketDocument): Keys {
+  return findReplication(replication)?.linearizable === true ? 'together' : 'spread';
+}
+
+function withDefaultKeys(bucket: BucketDocument, keys: Keys): BucketSpecification {
+  if (bucket.keys !== undefined) return specificationFrom(bucket);
+  return { ...specificationFrom({ ...bucket, keys }), acceptsAnyKeys: true };
 }
 
 /** Checks the rules between the keys of a bucket, and between buckets. `groupSize` is the largest possible size of a group. */

@@ -1,6 +1,6 @@
 /** Configuration of a node. `types.ts` describes the result, `schema.ts` the accepted input. */
 
-export { parseBucket, parseBucketChanges, parseWantedBucket } from './buckets.js';
+export { parseBucket, parseBucketChanges } from './buckets.js';
 export { parseEngine } from './parse.js';
 export { checkConfiguration, parseConfiguration } from './read.js';
 export { toConfigurationDocument } from './render.js';

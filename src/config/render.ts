@@ -11,6 +11,7 @@ function bucketSection({
   replication,
   engine,
   keys = 'spread',
+  acceptsAnyKeys,
   ttlMs,
   retention,
   historyBytes = 0,
@@ -21,7 +22,8 @@ function bucketSection({
     name,
     replication,
     engine,
-    keys,
+    // A named `keys` would no longer match an existing bucket of the other kind.
+    ...(acceptsAnyKeys === true ? {} : { keys }),
     ttl: formatDuration(ttlMs),
     ...quorum,
     ...primary,

@@ -295,7 +295,7 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   try {
     // Written before the cluster can form: a formed cluster cannot be used without it.
     if (dir !== undefined) await writeLayout(dir, layout);
-    const wantedBuckets = options.buckets?.map(({ name, keys }) => ({ name, keys }));
+    const wantedBuckets = options.buckets?.map(({ name }) => name);
     const members = await configurations(directory);
     for (const configuration of members)
       nodes.push(

@@ -1,3 +1,3 @@
 /** The only part of `config` that an application's thread loads. A dynamic import of the whole would bring the YAML parser too. */
-export { parseWantedBucket } from '../config/buckets.js';
+export { parseBucket } from '../config/buckets.js';
 export { buildFromValue } from '../config/parse.js';

@@ -245,8 +245,8 @@ export class EmbeddedNode implements Store {
     await createBucketTogether(policy, options, async (wanted, signal) => {
       const plain = toPolicyJson(wanted);
       // The schemas take long to load, and this thread usually has them already.
-      const { parseWantedBucket } = await import('./configuration-check.js');
-      await this.#request({ kind: 'create-bucket', bucket: parseWantedBucket(plain) }, signal);
+      const { parseBucket } = await import('./configuration-check.js');
+      await this.#request({ kind: 'create-bucket', bucket: parseBucket(plain) }, signal);
     });
     return this.bucket(policy.name);
   }

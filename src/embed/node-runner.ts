@@ -74,8 +74,6 @@ export class NodeRunner {
   readonly #early: ToWorker[] = [];
   /** The buckets of the options that have not been created or compared yet. */
   #wantedBuckets: readonly BucketSpecification[];
-  /** The names of those whose options leave `keys` open. They also fit a bucket that exists with other keys. */
-  readonly #bucketsWithAnyKeys: ReadonlySet<string>;
   #isCreatingBucket = false;
   #requestStop: () => void = () => {};
   #isStopRequested = false;
@@ -123,15 +121,9 @@ export class NodeRunner {
     this.#isEphemeral = isEphemeralId(configuration.node.id);
     // The map of a static store follows from its files.
     const listed = configuration.cluster.topology === 'static' ? [] : wantedBuckets;
-    // The configuration does not tell a named `spread` from the default.
-    this.#wantedBuckets = configuration.buckets.flatMap(({ id: _, ...bucket }) =>
-      listed
-        .filter(({ name }) => name === bucket.name)
-        .map(({ keys }) => ({ ...bucket, ...(keys && { keys }) })),
-    );
-    this.#bucketsWithAnyKeys = new Set(
-      listed.filter(({ keys }) => keys === undefined).map(({ name }) => name),
-    );
+    this.#wantedBuckets = configuration.buckets
+      .filter(({ name }) => listed.includes(name))
+      .map(({ id: _, ...bucket }) => bucket);
     this.#stopRequested = new Promise((resolve) => {
       this.#requestStop = () => resolve(undefined);
     });
@@ -303,12 +295,7 @@ export class NodeRunner {
     this.#isCreatingBucket = true;
     for (const bucket of this.#wantedBuckets) {
       try {
-        const { keys: _, ...anyKeys } = bucket;
-        await ensureBucket(node, bucket).catch((error: unknown) => {
-          if (!this.#bucketsWithAnyKeys.has(bucket.name) || node.data.bucketByName(bucket.name) === undefined)
-            throw error;
-          return ensureBucket(node, anyKeys);
-        });
+        await ensureBucket(node, bucket);
       } catch (error) {
         // The next check tries again.
         if (error instanceof QuoinError && UNDECIDED.has(error.code)) break;

@@ -17,9 +17,7 @@ export interface WorkerStart {
   /** Log lines of at least this level are sent to the application; 'silent': none. */
   readonly logLevel: LogLevel;
   /** The buckets that the application has listed. The node creates the missing ones before it is ready. */
-  readonly wantedBuckets?:
-    | readonly { readonly name: string; readonly keys: BucketSpecification['keys'] }[]
-    | undefined;
+  readonly wantedBuckets?: readonly string[] | undefined;
   /** If false, the node listens nowhere. Default: true. */
   readonly opensPorts?: boolean;
   /** The directory's lock, if the application's thread holds it. The node then serves other processes. */

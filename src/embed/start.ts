@@ -2,7 +2,6 @@
 import { relative, resolve } from 'node:path';
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import { withKeysTogether } from '../client/bucket/create-bucket.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { checkStoreDirectory } from './directory-path.js';
 import { EmbeddedNode } from './embedded-node.js';
@@ -43,9 +42,7 @@ export async function toNodeConfiguration(
   options: StartNodeOptions,
   origin: string,
 ): Promise<NodeConfiguration> {
-  const { logger: _, buckets, ...rest } = options;
-  const canKeepTogether = (rest.cluster?.topology ?? 'managed') === 'managed' && Array.isArray(buckets);
-  const keys = { ...rest, buckets: canKeepTogether ? buckets.map(withKeysTogether) : buckets };
+  const { logger: _, ...keys } = options;
   let plain: unknown;
   try {
     // Converts the options to the content of a file: members that are undefined are left out.
@@ -116,7 +113,7 @@ async function startEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNod
   const given = await toNodeConfiguration(options, 'startNode');
   const embedding = {
     logger: options.logger,
-    wantedBuckets: options.buckets?.map(({ name, keys }) => ({ name, keys })),
+    wantedBuckets: options.buckets?.map(({ name }) => name),
   };
   const choose = (server: 'resp' | 'http' | 'grpc'): string =>
     options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];

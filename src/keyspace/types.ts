@@ -86,8 +86,10 @@ export interface JoinedBucket {
 
 /** The requested properties of a bucket; the map adds its id and defaults for its replication. */
 export type BucketSpecification = Omit<BucketDescription, 'id' | 'quorum' | 'slot'> & {
-  /** Default: `spread`. */
+  /** Absent: `spread`. The default for what users write is applied when it is parsed (`config/buckets.ts`). */
   readonly keys?: (typeof KEY_MAPPINGS)[number];
+  /** Whether the user has left `keys` out, so that an existing bucket of either kind matches. It is never stored. */
+  readonly acceptsAnyKeys?: true;
   /** Only for built-in buckets (`FIRST_BUILT_IN_ID`). */
   readonly id?: number;
   readonly quorum?: Partial<QuorumPolicy>;

@@ -14,14 +14,23 @@ type Properties = Readonly<Record<string, string | number | boolean | undefined>
 
 /**
  * Returns the properties under the names of the configuration file, with defaults. The counts n, r and w have none,
- * because they follow the cluster's size. Neither has `keys`, whose default depends on the kind of store that has created the bucket.
+ * because they follow the cluster's size. Neither has `keys` where any kind is accepted.
  */
 function listProperties(bucket: BucketSpecification): Properties {
-  const { replication, engine, keys, ttlMs, historyBytes = 0, retention, quorum, primary } = bucket;
+  const {
+    replication,
+    engine,
+    keys = 'spread',
+    ttlMs,
+    historyBytes = 0,
+    retention,
+    quorum,
+    primary,
+  } = bucket;
   return {
     replication,
     engine,
-    keys,
+    keys: bucket.acceptsAnyKeys === true ? undefined : keys,
     ttl: formatDuration(ttlMs),
     maxIdle: formatDuration(retention?.maxIdleMs ?? 0),
     maxMemory: formatSize(retention?.maxMemoryBytes ?? 0),
@@ -62,10 +71,8 @@ export async function ensureBucket(
 ): Promise<{ readonly bucket: BucketDescription; readonly isNew: boolean }> {
   let bucket = node.data.bucketByName(wanted.name);
   if (bucket === undefined) {
-    // The log records spread keys by leaving the field out.
-    const { keys, ...spread } = wanted;
     try {
-      return { bucket: await node.admin.buckets.create(keys === 'together' ? wanted : spread), isNew: true };
+      return { bucket: await node.admin.buckets.create(wanted), isNew: true };
     } catch (error) {
       // Another instance may have created it at the same time.
       bucket = node.data.bucketByName(wanted.name);

@@ -32,7 +32,7 @@ export function createAdminApi(
   return {
     buckets: {
       // The topology does not know which engines are installed.
-      create: async (specification) => {
+      create: async ({ acceptsAnyKeys: _, ...specification }) => {
         checkEngine?.(specification.engine);
         const isPlaced = topology === 'managed' && specification.keys === 'together';
         const groups = isPlaced ? await rebalancer.measureEmptiestGroups() : undefined;

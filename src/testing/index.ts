@@ -17,7 +17,6 @@
 /// <reference types="node" preserve="true" />
 import { QuoinError } from '../base/errors.js';
 import { findNearestWord } from '../base/suggestion.js';
-import { withKeysTogether } from '../client/bucket/create-bucket.js';
 import { SUBSTITUTE, type Substitution } from '../client/lazy/substitution.js';
 import type { TestPorts } from './protocol.js';
 import { RunningTestCluster } from './test-cluster.js';
@@ -52,9 +51,7 @@ async function start(
   const inherited = substitution?.buckets.filter(({ name }) => !buckets.some((own) => own.name === name));
   const listed = inherited === undefined ? buckets : [...inherited, ...buckets];
   // As in `startNode`, members that are undefined are left out.
-  const plain: unknown = JSON.parse(
-    JSON.stringify(Array.isArray(listed) ? listed.map(withKeysTogether) : listed),
-  );
+  const plain: unknown = JSON.parse(JSON.stringify(listed));
   const thread = new TestThread(
     { origin, ids, buckets: plain, preset, logLevel },
     logger,

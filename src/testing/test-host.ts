@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';
 import { SOCKET_OPTIONS } from '../api/resp/server.js';
 import { REDIS_DATABASES } from '../base/databases.js';
-import { checkConfiguration, parseWantedBucket } from '../config/index.js';
+import { checkConfiguration, parseBucket } from '../config/index.js';
 import type { NodeConfiguration } from '../config/types.js';
 import type { Packet } from '../embed/packet.js';
 import type { FromWorker } from '../embed/protocol.js';
@@ -106,7 +106,7 @@ export class TestHost {
           if (relay.nodeId === undefined && relay.isServedBy(order.node)) relay.close();
         break;
       case 'create-bucket':
-        await nodes.createBucket(order.node, parseWantedBucket(order.policy));
+        await nodes.createBucket(order.node, parseBucket(order.policy));
         break;
       case 'heal':
         await nodes.heal();

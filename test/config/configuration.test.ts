@@ -73,7 +73,7 @@ describe('a configuration', () => {
         leaseReads: false,
         replaceAfterMs: 0,
         raiseLevelAfterMs: 10_000,
-        founding: 'majority',
+        founding: 'all',
         rebalanceEveryMs: 0,
         moveBytesPerSecond: 16 * 2 ** 20,
         electionTimeoutMs: 1000,
@@ -87,10 +87,19 @@ describe('a configuration', () => {
         syncStrategy: 'auto',
       },
       buckets: [
-        ...FIRST_BUCKETS,
-        { name: 'ledger', replication: 'raft', engine: 'memory', ttlMs: 1_800_000 },
+        { ...FIRST_BUCKETS[0], acceptsAnyKeys: true },
+        ...FIRST_BUCKETS.slice(1),
+        {
+          name: 'ledger',
+          replication: 'raft',
+          engine: 'memory',
+          ttlMs: 1_800_000,
+          keys: 'together',
+          acceptsAnyKeys: true,
+        },
         {
           name: 'sessions',
+          acceptsAnyKeys: true,
           replication: 'quorum',
           engine: 'memory',
           ttlMs: 1_800_000,
@@ -132,16 +141,23 @@ describe('a configuration', () => {
     ]);
   });
 
-  test('keeps the keys of the first bucket together unless it says otherwise', () => {
-    const keysOf = (text: string) => {
-      const [first, ...others] = parseConfiguration(text, 'quoin.yaml').buckets;
-      expect(others.filter(({ keys }) => keys === 'together')).toEqual([]);
-      return first?.keys ?? 'spread';
-    };
-    expect(keysOf('')).toBe('together');
-    expect(keysOf('buckets: [{ name: default, engine: memory }, { name: other }]')).toBe('together');
-    expect(keysOf('buckets: [{ name: default, keys: spread }]')).toBe('spread');
-    expect(keysOf('buckets: [{ name: default, replication: mencius }]')).toBe('spread');
+  test.each([
+    ['{ name: orders }', 'together'],
+    ['{ name: orders, replication: mencius }', 'together'],
+    ['{ name: orders, replication: primary }', 'together'],
+    ['{ name: orders, replication: quorum }', 'spread'],
+    ['{ name: orders, keys: spread }', 'spread'],
+    ['{ name: default, engine: memory }', 'together'],
+    ['{ name: default, replication: mencius }', 'together'],
+    ['{ name: default, keys: spread }', 'spread'],
+    ['{ name: raft, engine: memory }', 'spread'],
+    ['{ name: mencius, replication: mencius }', 'spread'],
+    ['{ name: mencius }', 'together'],
+  ])('gives the bucket %s keys that are %s', (entry, expected) => {
+    const { buckets } = parseConfiguration(`buckets: [${entry}]`, 'quoin.yaml');
+    const bucket = buckets.find(({ name }) => entry.startsWith(`{ name: ${name}`))!;
+    expect(bucket.keys ?? 'spread').toBe(expected);
+    expect(bucket.acceptsAnyKeys ?? false).toBe(!entry.includes('keys'));
   });
 
   test('may redefine built-in buckets, and default stays the first', () => {
@@ -374,7 +390,14 @@ describe('a configuration error', () => {
 
 describe('a bucket from outside', () => {
   test('gets its defaults', () => {
-    expect(parseBucket({ name: 'a' })).toEqual({ name: 'a', replication: 'raft', engine: 'lmdb', ttlMs: 0 });
+    expect(parseBucket({ name: 'a' })).toEqual({
+      name: 'a',
+      replication: 'raft',
+      engine: 'lmdb',
+      ttlMs: 0,
+      keys: 'together',
+      acceptsAnyKeys: true,
+    });
   });
 
   test('is refused with the code that fits', () => {
@@ -529,7 +552,7 @@ test.each([
 });
 
 test.each([
-  ['founding: all', { founding: 'all' }],
+  ['founding: majority', { founding: 'majority' }],
   ['raiseLevelAfter: 1h', { raiseLevelAfterMs: 3_600_000 }],
   ['raiseLevelAfter: never', { raiseLevelAfterMs: Number.POSITIVE_INFINITY }],
   ['rebalanceEvery: 10m', { rebalanceEveryMs: 600_000 }],

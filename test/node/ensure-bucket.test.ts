@@ -1,7 +1,7 @@
 /** Every instance of an application may create the buckets that it needs. */
 import { expect, expectTypeOf, test } from 'vitest';
 import type { BucketOptions } from '../../src/client/bucket/create-bucket.js';
-import { parseWantedBucket } from '../../src/config/index.js';
+import { parseBucket } from '../../src/config/index.js';
 import type { BucketEngine } from '../../src/engine/engines.js';
 import type { ReplicationName } from '../../src/keyspace/replication-kinds/index.js';
 import { ensureBucket } from '../../src/node/ensure-bucket.js';
@@ -12,7 +12,7 @@ test('nodes that create the same bucket at once all succeed, and one of them has
   expectTypeOf<NonNullable<BucketOptions['replication']>>().toEqualTypeOf<ReplicationName>();
   const world = new NodeWorld('at once', 3);
   const nodes = await world.startAll();
-  const wanted = parseWantedBucket({ name: 'orders', keys: 'together', ttl: '1h' });
+  const wanted = parseBucket({ name: 'orders', keys: 'together', ttl: '1h' });
   const results = await world.settled(Promise.all(nodes.map((node) => ensureBucket(node, wanted))));
   expect(results.filter(({ isNew }) => isNew)).toHaveLength(1);
   expect(new Set(results.map(({ bucket }) => bucket.id)).size).toBe(1);
@@ -21,7 +21,7 @@ test('nodes that create the same bucket at once all succeed, and one of them has
 test('a policy is the same in any spelling, and each difference is named', async () => {
   const world = new NodeWorld('policies', 3);
   const [node] = await world.startAll();
-  const ensure = (policy: BucketOptions) => world.settled(ensureBucket(node!, parseWantedBucket(policy)));
+  const ensure = (policy: BucketOptions) => world.settled(ensureBucket(node!, parseBucket(policy)));
   const votes = { name: 'votes', replication: 'quorum', engine: 'memory', maxMemory: '1mb', r: 1 } as const;
   await ensure(votes);
   const { epoch } = node!.status.map()!;
@@ -33,4 +33,15 @@ test('a policy is the same in any spelling, and each difference is named', async
   });
   await expect(ensure({ name: 'votes' })).rejects.toThrow('replication is quorum, not raft');
   expect(node!.status.map()!.epoch).toBe(epoch);
+});
+
+test('a policy without keys creates a bucket that keeps them together, and matches a spread one', async () => {
+  const world = new NodeWorld('keys', 3);
+  const [node] = await world.startAll();
+  const ensure = (policy: BucketOptions) => world.settled(ensureBucket(node!, parseBucket(policy)));
+  expect((await ensure({ name: 'new' })).bucket.slot).toBeDefined();
+  await expect(ensure({ name: 'new', keys: 'spread' })).rejects.toThrow('keys is together, not spread');
+  expect((await ensure({ name: 'wide', keys: 'spread' })).bucket.slot).toBeUndefined();
+  expect(await ensure({ name: 'wide' })).toMatchObject({ isNew: false });
+  await expect(ensure({ name: 'wide', keys: 'together' })).rejects.toThrow('keys is spread, not together');
 });

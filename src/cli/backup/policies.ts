@@ -52,8 +52,8 @@ function toChangeableProperties(bucket: BucketDescription, groupSize: number): J
 /** Returns the body of the request that creates the bucket under this name. */
 export function toNewBucket(bucket: BucketDescription, name: string, groupSize: number): JsonObject {
   const { replication, engine, slot } = bucket;
-  const keys = slot === undefined ? {} : { keys: 'together' };
-  return { name, replication, engine, ...keys, ...toChangeableProperties(bucket, groupSize) };
+  const keys = slot === undefined ? 'spread' : 'together';
+  return { name, replication, engine, keys, ...toChangeableProperties(bucket, groupSize) };
 }
 
 /** Describes where an existing bucket of the same replication has another policy than the backup. */

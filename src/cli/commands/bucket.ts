@@ -160,7 +160,7 @@ function withImmutableOptions(command: Command, shown: boolean): Command {
     new Option('--engine <kind>', `${ENGINE_CHOICE} (default ${DEFAULT_ENGINE})`),
     new Option(
       '--keys <spread|together>',
-      'spread over all groups, or together in one: transactions over any keys, with the throughput and capacity of one group (default spread)',
+      'together in one group, for atomic commands over any keys, or spread over all groups, for their throughput and capacity (default together; spread for quorum)',
     ),
   ];
   for (const option of options) command.addOption(option.hideHelp(!shown));
@@ -249,6 +249,8 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
     .action(async (name: string, options: PropertyOptions) => {
       const created = await request(options, io, 'POST', '/v1/buckets', {
         name,
+        // A node of 0.9 would spread the keys of every bucket that does not name them.
+        keys: options.replication === 'quorum' ? 'spread' : 'together',
         ...toBucketProperties(options),
       });
       printBucket(io, options, created, `created ${name}`);

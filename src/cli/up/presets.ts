@@ -55,7 +55,7 @@ export const PRESETS: Readonly<Record<string, Preset>> = {
   mencius: {
     summary: 'Mencius: every node takes linearizable writes',
     nodes: 3,
-    buckets: [{ name: 'default', replication: 'mencius', engine: DEFAULT_ENGINE }],
+    buckets: [{ name: 'default', replication: 'mencius', engine: DEFAULT_ENGINE, keys: 'spread' }],
     coordinators: 0,
     proxy: false,
   },

@@ -67,8 +67,8 @@ export function toPolicyJson(policy: BucketOptions): JsonObject {
   }
 }
 
-/** Applies the default: keys live together wherever the replication allows it. */
-export function withKeysTogether(policy: BucketOptions): BucketOptions {
+/** Names the default, because a node of 0.9 has another: keys live together wherever the replication allows it. */
+function withKeysTogether(policy: BucketOptions): BucketOptions {
   // An invalid policy is left to the check that explains it.
   if (typeof policy !== 'object' || policy === null) return policy;
   return policy.keys !== undefined || policy.replication === 'quorum'

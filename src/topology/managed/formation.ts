@@ -261,7 +261,7 @@ export class Formation {
           `${node.id} would form a cluster with ${hello.settings}, this node one with ${this.settings}`,
           {
             remedy:
-              "Give all founding nodes the same settings. For `keys`, name it in each listed bucket; beside a node of 0.9 it must be 'together' for default and the numbered databases, and 'spread' for the others.",
+              "Give all founding nodes the same settings. Beside a node of 0.9, name `keys` in each listed bucket: 'together' for default and the numbered databases, and 'spread' for the others.",
           },
         ),
       );

@@ -16,7 +16,7 @@ buckets: [{ name: sessions }, { name: db2, ttl: 1s }, { name: default, engine: m
     ['default', 'memory', 'together', 0],
     ['db1', 'memory', 'together', 0],
     ['db2', 'lmdb', 'together', 1000],
-    ['sessions', 'lmdb', undefined, 0],
+    ['sessions', 'lmdb', 'together', 0],
   ]);
   expect(parse(JSON.stringify(toConfigurationDocument(configuration)))).toEqual(configuration);
   expect(() => parse('cluster: { databases: 0 }')).toThrow('cluster.databases: must be a whole number');

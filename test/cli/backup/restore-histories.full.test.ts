@@ -103,7 +103,7 @@ function pickPolicy(random: SeededRandom, name: string, replications: readonly s
           ...maybe({ w: 1 + random.integer(2) }),
           ...Object.fromEntries(switches.map((each) => [each, random.integer(2) === 0])),
         }
-      : { ...maybe({ keys: 'together' }), ...maybe({ history: '3mb' }) }),
+      : { keys: 'spread', ...maybe({ keys: 'together' }), ...maybe({ history: '3mb' }) }),
   };
 }
 
@@ -359,7 +359,7 @@ test('inline collections are refused for an eventual bucket before anything is w
 
 test('an existing bucket keeps its policy, with a warning', async () => {
   const { cluster, path } = backUp((run) => run('set', 'key', 'value'));
-  cluster.createBucket({ name: 'target', replication: 'primary' });
+  cluster.createBucket({ name: 'target', replication: 'primary', keys: 'spread' });
   expect((await restore(cluster, path, {})).warnings).toEqual([
     "bucket 'target' keeps its policy, which 'quoin bucket update' changes: acks is 1, was all",
   ]);

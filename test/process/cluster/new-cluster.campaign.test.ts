@@ -56,7 +56,7 @@ test('no key version is reused by a new cluster or after a restore, with any rep
   const sections = {
     buckets: [
       { name: 'default', replication: 'raft', engine: 'lmdb' },
-      { name: 'ordered', replication: 'raft', engine: 'memory' },
+      { name: 'ordered', replication: 'raft', engine: 'memory', keys: 'spread' },
       { name: 'primary', replication: 'primary' },
       { name: 'mencius', replication: 'mencius' },
       { name: 'quorum', replication: 'quorum' },
@@ -95,7 +95,7 @@ test('a bucket that is recreated with another replication reuses no key version'
     const root = `http://${fleet.nodes[0]!.http}`;
     const url = `${root}/v1/kv/again/key`;
     const create = async (replication: string): Promise<void> => {
-      const body = JSON.stringify({ name: 'again', replication });
+      const body = JSON.stringify({ name: 'again', replication, keys: 'spread' });
       const headers = { 'content-type': 'application/json' };
       expect((await request(`${root}/v1/buckets`, { method: 'POST', body, headers })).status).toBe(201);
     };

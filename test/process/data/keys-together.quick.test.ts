@@ -81,8 +81,8 @@ test('a backup restores between together and spread buckets, and into an eventua
   // This value is stored in chunks, which are in a different slot in each bucket.
   const large = '0123456789abcdefghi'.repeat(60_000);
   await client.mSet(Object.fromEntries([...entries, ['large', large]]));
-  await quoin('bucket', 'create', 'spread');
-  await quoin('bucket', 'create', 'together', '--keys', 'together');
+  await quoin('bucket', 'create', 'spread', '--keys', 'spread');
+  await quoin('bucket', 'create', 'together');
   expect(await quoin('bucket', 'describe', 'together')).toContain('keys: together');
   for (const [from, to] of [
     ['default', 'spread'],

@@ -82,7 +82,7 @@ test.runIf(process.platform === 'linux')(
     const response = await fetch(`http://${node.http}/v1/buckets`, {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ name: 'sessions', engine: 'memory' }),
+      body: JSON.stringify({ name: 'sessions', engine: 'memory', keys: 'spread' }),
     });
     expect(response.status).toBe(201);
     await client.call('SELECT', 'sessions');

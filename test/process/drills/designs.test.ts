@@ -188,7 +188,13 @@ function drillDesign(design: Design): void {
         await drill.kill(victim);
         await untilOthersServe();
         if (IS_CAMPAIGN && !isSharded)
-          await drill.createBucket('later', '--replication', preset === 'mencius' ? preset : 'quorum');
+          await drill.createBucket(
+            'later',
+            '--replication',
+            preset === 'mencius' ? preset : 'quorum',
+            '--keys',
+            'spread',
+          );
       },
     );
   });

@@ -17,7 +17,15 @@ describe('practical', () => {
 
   test('no engine loses anything when a majority dies, then the leader, and the majority returns without it', async () => {
     for (const kind of ['raft', 'quorum'])
-      await drill.createBucket(`lsm-${kind}`, '--replication', kind, '--engine', 'rocksdb');
+      await drill.createBucket(
+        `lsm-${kind}`,
+        '--replication',
+        kind,
+        '--engine',
+        'rocksdb',
+        '--keys',
+        'spread',
+      );
     const { leader, followers } = await drill.findLeader();
     await drill.run(
       { nodes: 'all', groups: 'all', buckets: ['quorum', 'lsm-raft', 'lsm-quorum'] },

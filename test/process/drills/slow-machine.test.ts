@@ -50,7 +50,7 @@ test('commands of waiting clients run exactly once through pauses, fsync stalls 
       (leader) => quota.pause([leader], STALL_MS),
       (leader) => quota.pause([drill.ids.find((id) => id !== leader)!], STALL_MS),
       () => quota.pause(drill.ids, STALL_MS),
-      (leader) => Promise.all([holdSyncs(leader), drill.createBucket(`new${++buckets}`)]),
+      (leader) => Promise.all([holdSyncs(leader), drill.createBucket(`new${++buckets}`, '--keys', 'spread')]),
       () => drill.createBucket(`new${++buckets}`, '--keys', 'together'),
     ];
     for (let round = 0; round < effort(2, 1); round++)

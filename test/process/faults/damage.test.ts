@@ -25,10 +25,10 @@ const DAMAGES = Number(process.env.QUOIN_DAMAGES ?? 1);
 const TIMEOUT_MS = 900_000 + 1000 * DAMAGES;
 const BUCKETS = [
   { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' },
-  { name: 'memory', replication: 'raft', engine: 'memory' },
+  { name: 'memory', replication: 'raft', engine: 'memory', keys: 'spread' },
   { name: 'eventual', replication: 'quorum', engine: 'lmdb', n: 3, r: 2, w: 2 },
-  { name: 'led', replication: 'primary', engine: 'lmdb', acks: 1 },
-  { name: 'shared', replication: 'mencius', engine: 'lmdb' },
+  { name: 'led', replication: 'primary', engine: 'lmdb', acks: 1, keys: 'spread' },
+  { name: 'shared', replication: 'mencius', engine: 'lmdb', keys: 'spread' },
 ];
 const LMDB_BUCKETS = BUCKETS.filter(({ engine }) => engine === 'lmdb').length;
 /** It is well below the timeout of the test, which would not say what has hung. */

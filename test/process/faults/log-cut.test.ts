@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Fleet, QuoinProcess } from '../../support/processes/fleet.js';
 
 test('a node stops at a damaged entry, and serves the writes before it after --accept-loss', async () => {
-  const buckets = [{ name: 'default', replication: 'primary', engine: 'lmdb' }];
+  const buckets = [{ name: 'default', replication: 'primary', engine: 'lmdb', keys: 'spread' }];
   const fleet = await Fleet.prepare({
     nodes: 1,
     sections: { buckets, storage: { checkpointInterval: '1h' } },

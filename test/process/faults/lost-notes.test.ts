@@ -6,8 +6,8 @@ import { Fleet, QuoinProcess } from '../../support/processes/fleet.js';
 
 const BUCKETS = [
   { name: 'default', replication: 'raft', engine: 'lmdb' },
-  { name: 'rocks', replication: 'raft', engine: 'rocksdb' },
-  { name: 'memory', replication: 'raft', engine: 'memory' },
+  { name: 'rocks', replication: 'raft', engine: 'rocksdb', keys: 'spread' },
+  { name: 'memory', replication: 'raft', engine: 'memory', keys: 'spread' },
   { name: 'eventual', replication: 'quorum', engine: 'memory', n: 1, r: 1, w: 1 },
 ];
 const DAMAGED = 'VALUE_DAMAGED';

@@ -10,8 +10,8 @@ import { RespClient } from '../../support/resp-client.js';
 
 const BUCKETS = [
   { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'together' },
-  { name: 'in-memory', replication: 'primary', engine: 'memory', acks: 0 },
-  { name: 'rocks', replication: 'raft', engine: 'rocksdb' },
+  { name: 'in-memory', replication: 'primary', engine: 'memory', acks: 0, keys: 'spread' },
+  { name: 'rocks', replication: 'raft', engine: 'rocksdb', keys: 'spread' },
 ];
 const ID = Buffer.alloc(10, 1);
 /** A list whose metadata counts three elements, and the only element that it has. */

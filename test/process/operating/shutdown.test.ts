@@ -7,7 +7,7 @@ import { connectRealClient, type RealClient } from '../../support/processes/real
 
 const BUCKETS = [
   { name: 'default', replication: 'raft', engine: 'lmdb' },
-  { name: 'large', replication: 'raft', engine: 'rocksdb' },
+  { name: 'large', replication: 'raft', engine: 'rocksdb', keys: 'spread' },
   { name: 'sessions', replication: 'quorum', engine: 'memory' },
 ];
 const KEYS = Array.from({ length: 200 }, (_, number) => `key ${number}`);

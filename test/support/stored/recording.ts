@@ -22,6 +22,7 @@ export interface BucketPolicy {
   readonly name: string;
   readonly replication: string;
   readonly engine: string;
+  readonly keys?: 'spread';
 }
 
 /** A write that had not reached all its replicas when the nodes were killed. */
@@ -62,6 +63,7 @@ const FIRST_RELEASES = {
   backups: '0.2.0',
   migrations: '0.2.0',
   collections: '0.3.0',
+  'keys together': '0.3.0',
   hyperloglogs: '0.4.0',
   'quick moves of empty slots': '0.5.0',
   tables: '0.6.0',

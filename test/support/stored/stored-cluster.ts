@@ -27,8 +27,9 @@ export function listBuckets(version: string, topology: Topology): BucketPolicy[]
   const isComplete = hasFeature(version, 'other designs');
   const managed = isComplete ? ['raft', 'mencius', 'primary', 'quorum'] : ['raft', 'quorum'];
   const engines = isComplete ? ['lmdb', 'memory', 'rocksdb'] : ['lmdb', 'memory'];
+  const keys = hasFeature(version, 'keys together') ? ({ keys: 'spread' } as const) : {};
   return { managed, ring: ['quorum'], shards: ['primary'] }[topology].flatMap((replication) =>
-    engines.map((engine) => ({ name: `${replication}-${engine}`, replication, engine })),
+    engines.map((engine) => ({ name: `${replication}-${engine}`, replication, engine, ...keys })),
   );
 }
 

@@ -1,13 +1,7 @@
 /** Buckets: list, describe, create, change, drop. `quoin bucket` uses these routes. */
 import { QuoinError } from '../../../base/errors.js';
 import { getKeyMapping } from '../../../base/key-mapping.js';
-import {
-  formatDuration,
-  formatSize,
-  parseBucket,
-  parseBucketChanges,
-  parseWantedBucket,
-} from '../../../config/index.js';
+import { formatDuration, formatSize, parseBucket, parseBucketChanges } from '../../../config/index.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import type { BucketDescription, QuorumPolicy, RetentionPolicy } from '../../../keyspace/types.js';
 import { ensureBucket } from '../../../node/ensure-bucket.js';
@@ -105,7 +99,7 @@ export const putBucket: HttpRoute = {
     201: jsonResponse('Created.', schemaRef('Bucket')),
   },
   async handle({ gateway, path, body, reply }) {
-    const wanted = parseWantedBucket({ name: path.name, ...jsonObject(body) });
+    const wanted = parseBucket({ name: path.name, ...jsonObject(body) });
     if (wanted.name !== path.name)
       throw new QuoinError('WRONG_ARGUMENTS', `name: '${wanted.name}' differs from the name in the path`);
     const { bucket, isNew } = await ensureBucket(gateway.node, wanted);
