@@ -25,7 +25,8 @@ const CLOSED = new WeakSet<NodeServer>();
 function getEndpoint(server: NodeServer, defer: (callback: () => void) => void): RespEndpoint {
   let endpoint = ENDPOINTS.get(server);
   if (endpoint === undefined) {
-    const access = new AccessControl(() => server.status.users());
+    // Simulated clients have no address.
+    const access = new AccessControl(() => server.status.users(), { trustsNetwork: true });
     const idleHost = { nowMs: () => 0, processorTimes: () => undefined, rest: () => {} };
     endpoint = {
       state: new ServerState(server, LIMITS, access, createCommandTable(), () => {}),

@@ -23,10 +23,11 @@ export function listExposureWarnings({
   const reached = Object.values(listen).filter((address) => !isLoopbackHost(splitAddress(address).host));
   if (reached.length === 0) return [];
   const where = `other machines can reach ${reached.join(', ')}`;
+  const consequence = access.trustsNetwork ? 'and need no password' : 'but are refused without a password';
   return [
     ...(access.openAccount === undefined
       ? []
-      : [`${where}, and need no password: ${hasUsersInFile === true ? LIST_USERS : ADD_USERS}`]),
+      : [`${where}, ${consequence}: ${hasUsersInFile === true ? LIST_USERS : ADD_USERS}`]),
     ...(hasTls ? [] : [`${where}, and nothing is encrypted: set security.tls`]),
   ];
 }

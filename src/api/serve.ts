@@ -245,7 +245,11 @@ export async function serveNode(
     throw error;
   });
   const localLogin = new LocalLogin(configuration.node.dataDir, env.disk);
-  const access = new AccessControl(() => node.status.users(), audit, localLogin);
+  const access = new AccessControl(() => node.status.users(), {
+    audit,
+    localLogin,
+    trustsNetwork: configuration.security?.trustedNetwork,
+  });
   created.node = node;
   if (security !== undefined) security.nodes = () => node.status.map()?.nodes;
   created.access = access;

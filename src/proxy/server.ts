@@ -2,23 +2,26 @@
  * The load-balancing proxy. Clients ask it for the address of a coordinator, or send it their HTTP requests and are redirected to
  * the next coordinator (status 307, which keeps method and body). The proxy therefore carries no data, is no bottleneck, and can
  * run in any number of instances. Requests with a password are the exception: clients drop the password when they are redirected,
- * so the proxy forwards such requests itself.
+ * so the proxy forwards such requests itself. It does the same for a remote client that would be redirected to loopback.
  *
  * The proxy answers `/v1/coordinator`, `/v1/proxy`, `/healthz`, `/readyz` and `/metrics` itself. It redirects every other
  * request, with path and query unchanged.
  *
- * Invariant: the proxy interprets only the method and the path of a request. It reads no body and decodes no path.
+ * Invariants:
+ * - the proxy interprets only the method and the path of a request. It reads no body and decodes no path;
+ * - it marks what it forwards for a remote client, so the node applies protected mode although the proxy is on its machine.
  */
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import { Counter, Gauge, Registry } from 'prom-client';
 import { checkHostHeader } from '../api/http/host-header.js';
-import { createHttpListener, isAwaitingContinue } from '../api/http/listener.js';
+import { createHttpListener, isAwaitingContinue, REMOTE_CLIENT_HEADER } from '../api/http/listener.js';
 import { createProblem, errorToProblem, sendProblem } from '../api/http/problem.js';
 import { refuseMalformed } from '../api/http/raw-responses.js';
 import { originForm } from '../api/http/url.js';
 import { WITHOUT_SCHEMAS } from '../api/http/without-schemas.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { isLoopbackEnd, isLoopbackHost, splitAddress } from '../base/network/address.js';
 import type { ConnectionSecurity } from '../base/network/connection-security.js';
 import type { Clock } from '../env/env.js';
 import { Heartbeats, type ProxyNetwork } from './heartbeats.js';
@@ -175,7 +178,10 @@ function build(
     const coordinator = rotation.next();
     if (coordinator === undefined) return noneHealthy(reply);
     const path = originForm(request.originalUrl);
-    if (forwarder !== undefined && request.headers.authorization !== undefined) {
+    const isRemote = !isLoopbackEnd(request.raw.socket.remoteAddress);
+    const isOutOfReach = isRemote && isLoopbackHost(splitAddress(coordinator.http).host);
+    if (forwarder !== undefined && (request.headers.authorization !== undefined || isOutOfReach)) {
+      if (isRemote) request.raw.headers[REMOTE_CLIENT_HEADER] = '1';
       forwarded.inc({ coordinator: coordinator.id });
       const response = await forwarder.forward(coordinator.http, path, request.raw);
       return reply.code(response.status).headers(response.headers).send(response.body);

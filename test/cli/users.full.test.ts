@@ -154,7 +154,7 @@ test('a user who may read the directory of a running node administers its users'
   const login = new LocalLogin(directory);
   const server = await startRespServer({
     ...{ node, address: '127.0.0.1:0' },
-    access: new AccessControl(() => node.status.users(), undefined, login),
+    access: new AccessControl(() => node.status.users(), { localLogin: login }),
   });
   onTestFinished(() => server.close());
   const call = (...argv: string[]) => quoin(['user', ...argv, '--data-dir', directory]);

@@ -8,7 +8,8 @@ import type { AccessControl } from './access-control.js';
 export const MAX_HEADER_BYTES = 4 * LIMITS.maxKeyBytes;
 
 export function getMaxHeaderBytes(access: AccessControl, { remoteAddress = '' }: Socket): number {
-  return access.openAccount !== undefined || access.hasLoggedInFrom(formatAddress(remoteAddress, 0))
+  const from = formatAddress(remoteAddress, 0);
+  return (access.openAccount !== undefined && !access.isRemote(from)) || access.hasLoggedInFrom(from)
     ? MAX_HEADER_BYTES
     : LIMITS.maxHeaderBytesBeforeLogin;
 }

@@ -23,6 +23,9 @@ import { isBeyond } from '../../base/network/descriptors.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
 import { refuseConnection, refuseInsecure, refuseTunnel } from './raw-responses.js';
 
+/** A proxy marks the requests that it forwards for remote clients, since the node sees only the proxy's address. */
+export const REMOTE_CLIENT_HEADER = 'quoin-remote-client';
+
 /** Requests with `Expect: 100-continue` whose clients are still waiting to send the body. */
 const waiting = new WeakMap<IncomingMessage, ServerResponse>();
 

@@ -15,7 +15,7 @@ import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { QuoinError } from '../../base/errors.js';
-import { isLoopbackHost } from '../../base/network/address.js';
+import { isLoopbackEnd } from '../../base/network/address.js';
 
 export interface OriginRules {
   /** Trusted origins, such as `https://console.example.com`. Their pages act with the full rights of their users. */
@@ -82,8 +82,7 @@ export function checkHostName(
   { hosts }: OriginRules,
   isKnown: (host: string) => boolean,
 ): void {
-  const { localAddress = '' } = request.socket;
-  if (!isLoopbackHost(localAddress.replace(/^::ffff:/i, '')) || !isFromBrowser(request)) return;
+  if (!isLoopbackEnd(request.socket.localAddress) || !isFromBrowser(request)) return;
   const text = normalizeHeader(request.headers.host) ?? '';
   const name = URL.canParse(`http://${text}`) ? new URL(`http://${text}`).hostname.replace(/\.$/, '') : '';
   if (name === '' || name.startsWith('[') || isIP(name) !== 0 || PRIVATE_NAME.test(name)) return;

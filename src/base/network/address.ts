@@ -80,6 +80,11 @@ export function isLoopbackHost(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }
 
+/** Like `isLoopbackHost`, for an end of a socket. A server that also listens for IPv6 sees IPv4 addresses as `::ffff:127.0.0.1`. */
+export function isLoopbackEnd(host = ''): boolean {
+  return isLoopbackHost(host.replace(/^::ffff:/i, ''));
+}
+
 /** Compares two `host:port`. An IPv4 address looks different to a server that also listens for IPv6. */
 export function isSameAddress(one: string, other: string): boolean {
   const [plain, otherPlain] = [one, other].map((address) => address.replace(/^\[?::ffff:([\d.]+)\]?/, '$1'));

@@ -38,7 +38,7 @@ async function serve(options: SupervisorOptions, io: CliIo): Promise<void> {
   if (listen === undefined)
     throw new QuoinError('USAGE', `--listen ${options.listen}: must be an address host:port`);
   const configuration = options.config === undefined ? undefined : readConfiguration(options.config);
-  const { tls, users = [] } = configuration?.security ?? {};
+  const { tls, users = [], trustedNetwork } = configuration?.security ?? {};
   if (!isLoopbackHost(listen.host) && (tls === undefined || users.length === 0))
     throw new QuoinError(
       'CONFIG_INVALID',
@@ -60,7 +60,7 @@ async function serve(options: SupervisorOptions, io: CliIo): Promise<void> {
   ]);
   const known =
     configuration === undefined || users.length === 0 ? undefined : await configuredUsers(configuration);
-  const access = new AccessControl(() => known);
+  const access = new AccessControl(() => known, { trustsNetwork: trustedNetwork });
   const supervisor = new Supervisor(resolve(options.dir), (line) => printLine(io.stderr, line));
   let requestStop = (): void => undefined;
   const stopRequested = new Promise<void>((resolveStop) => {

@@ -2,14 +2,34 @@
  * A TCP proxy that behaves like a bad network between its clients and one server. `quoin faults` runs it, and tests use it
  * directly to change the faults while connections are open.
  */
-import { connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, createServer, isIP, type Server, type Socket, type TcpSocketConnectOpts } from 'node:net';
 import { asError, QuoinError } from '../../base/errors.js';
-import { formatAddress, type HostAndPort, splitAddress } from '../../base/network/address.js';
+import {
+  formatAddress,
+  type HostAndPort,
+  isLoopbackEnd,
+  isWildcardHost,
+  splitAddress,
+} from '../../base/network/address.js';
 import { closeAll, formatTakenHost, listenOnHost } from '../../base/network/listening.js';
 import type { Faults } from './faults.js';
 import { FaultyPipe } from './faulty-pipe.js';
 
 const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true };
+
+/**
+ * A server in protected mode must not take a remote client for a local one, so the proxy dials it from the address that the client
+ * has reached. Returns undefined if there is no such address.
+ */
+function chooseSource(
+  client: Socket,
+  host: string,
+): Pick<TcpSocketConnectOpts, 'localAddress' | 'family'> | undefined {
+  if (isLoopbackEnd(client.remoteAddress) || !(isLoopbackEnd(host) || isWildcardHost(host))) return {};
+  const localAddress = client.localAddress?.replace(/^::ffff:/i, '');
+  if (localAddress === undefined || isLoopbackEnd(localAddress)) return undefined;
+  return { localAddress, family: isIP(localAddress) };
+}
 
 /** A client's connection together with the one that the proxy has opened to the server. */
 class ProxiedConnection {
@@ -119,7 +139,12 @@ export class FaultProxy {
   }
 
   #accept(client: Socket): void {
-    const server = connect({ ...this.#to, ...SOCKET_OPTIONS });
+    const source = chooseSource(client, this.#to.host);
+    if (source === undefined) {
+      client.destroy();
+      return;
+    }
+    const server = connect({ ...this.#to, ...SOCKET_OPTIONS, ...source });
     const refused = (error: Error): void => this.#reportReachability(error);
     server.once('error', refused);
     server.once('connect', () => {

@@ -15,7 +15,9 @@ test('the audit log records the user, address and outcome of each change', async
   const file = join(createTestDirectory(), 'audit.log');
   const node = new FakeNode();
   node.store.users = [ADMINISTRATOR, CLOSED_DEFAULT, userWith('app', 'pass', '~* +@read')];
-  const access = new AccessControl(() => node.status.map()?.users, new AuditLog(file, SILENT_LOGGER));
+  const access = new AccessControl(() => node.status.map()?.users, {
+    audit: new AuditLog(file, SILENT_LOGGER),
+  });
   const { connect } = await openServer({ access }, node);
   const http = await startHttpServer({ node, address: '127.0.0.1:0', access });
   onTestFinished(() => http.close());

@@ -62,7 +62,7 @@ test('the configured users of a sharded store do not depend on its number of sha
 });
 
 test('a node says when other machines can reach it without a password', () => {
-  const open = new AccessControl(() => undefined);
+  const open = new AccessControl(() => undefined, { trustsNetwork: true });
   const listen = { resp: '0.0.0.0:7001', http: '127.0.0.1:8001', grpc: '[::1]:9001' };
   expect(listExposureWarnings({ listen, hasTls: true, access: open })).toEqual([
     expect.stringContaining('other machines can reach 0.0.0.0:7001, and need no password'),

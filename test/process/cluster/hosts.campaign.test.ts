@@ -50,6 +50,7 @@ function startNode(host: number, address = hosts.addresses[host]!): void {
     node: { id, dataDir: join(directory, id) },
     listen: { resp: '0.0.0.0:7001', http: '0.0.0.0:8001', grpc: '0.0.0.0:9001' },
     advertise: address,
+    security: { trustedNetwork: true },
     cluster: { replicas: NODES.length, join: NODES.map((node) => `${hosts.addresses[node]}:9001`) },
   };
   const path = join(directory, `${id}.yaml`);

@@ -4,10 +4,11 @@ import { z } from 'zod';
 import { connect, PermanentJobError } from '../../../src/client/index.js';
 import { Fleet } from '../../support/processes/fleet.js';
 
-test('a user with only +info scrapes the counts of each queue, and the age of a ready or overdue job', async () => {
+test('a user without commands on keys scrapes the counts of the queues that it may read, and the age of a ready or overdue job', async () => {
   const users = [
     { name: 'app', password: 'app-password', rules: '+@all ~*' },
-    { name: 'prometheus', password: 'prometheus-password', rules: '+info' },
+    { name: 'prometheus', password: 'prometheus-password', rules: '+info %R~queue:*' },
+    { name: 'narrow', password: 'narrow-password', rules: '+info ~queue:dead:*' },
   ];
   const fleet = await Fleet.start({ nodes: 1, sections: { security: { users } } });
   onTestFinished(() => fleet.stop());
@@ -26,8 +27,12 @@ test('a user with only +info scrapes the counts of each queue, and the age of a 
   await worker.idle();
   await worker.stop();
 
-  const headers = { authorization: `Basic ${btoa('prometheus:prometheus-password')}` };
-  const text = await (await fetch(`http://${http}/metrics`, { headers })).text();
+  const scrape = async (user: string): Promise<string> => {
+    const headers = { authorization: `Basic ${btoa(`${user}:${user}-password`)}` };
+    return await (await fetch(`http://${http}/metrics`, { headers })).text();
+  };
+  expect(new Set((await scrape('narrow')).match(/queue="\w+"/g))).toEqual(new Set(['queue="dead"']));
+  const text = await scrape('prometheus');
   const listPositive = (name: string): string[] =>
     [...text.matchAll(new RegExp(`^${name}\\{bucket="default",(.*),node="n1"\\} (?!0$)`, 'gm'))].map(
       ([, labels]) => labels!,

@@ -101,7 +101,7 @@ test('a node on a public address without a password warns even without a logger'
   // A network namespace keeps the open port away from the real network.
   const script = 'ip link set lo up && exec "$0" --input-type=module -e "$1" 2>&1';
   expect(await runIn(ROOT, 'unshare', '-rn', 'sh', '-c', script, process.execPath, code)).toContain(
-    'need no password',
+    'are refused without a password',
   );
 });
 

@@ -24,6 +24,8 @@ export const QUOIN_STORE: FailoverStore = {
       `node: { id: n${host.at(-1)}, dataDir: '${join(site.directory.path, host)}' }`,
       'listen: { resp: 0.0.0.0:7001, http: 0.0.0.0:8001, grpc: 0.0.0.0:9001 }',
       `advertise: ${host}`,
+      // The servers of Redis run without protected mode too.
+      'security: { trustedNetwork: true }',
       `cluster: { join: [${SERVERS.map((server) => `${server}:9001`).join(', ')}] }`,
     ]);
     await site.start(host, process.execPath, QUOIN, 'start', '--config', configuration);

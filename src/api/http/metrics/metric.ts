@@ -29,9 +29,9 @@ export interface MetricDescription {
   readonly labels?: readonly string[];
 }
 
-export interface Metric extends MetricDescription {
+export interface Metric<Sources = MetricSources> extends MetricDescription {
   /** Called for each scrape. */
-  readonly read: (sources: MetricSources) => number | readonly Sample[];
+  readonly read: (sources: Sources) => number | readonly Sample[];
 }
 
 /** Returns the series of a Prometheus histogram, whose buckets are cumulative. The last count has no bound. */

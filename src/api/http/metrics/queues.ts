@@ -1,25 +1,24 @@
 /** The metrics of job queues. Each replica of a bucket reports them, so their series outlast a change of the leader. */
+import type { Rights } from '../../../access/rights.js';
 import type { QueueReport } from '../../../node/statistics/queue-statistics.js';
-import type { Metric, MetricSources } from './metric.js';
+import type { Metric } from './metric.js';
 
-const reports = new WeakMap<MetricSources, QueueReport>();
-
-/** A scrape reads all metrics without yielding, so those of one scrape share a report. */
-function readReport(sources: MetricSources): QueueReport {
-  const report = reports.get(sources) ?? sources.node.status.measureQueues();
-  reports.set(sources, report);
-  queueMicrotask(() => reports.delete(sources));
-  return report;
+/** A queue's name is part of its keys, so a user sees only the queues whose keys it may read. */
+export function filterQueues(report: QueueReport, rights: Rights): QueueReport {
+  const queues = report.queues.filter(({ bucket, queue }) =>
+    rights.mayRead(bucket, Buffer.from(`queue:${queue}:ready`)),
+  );
+  return { ...report, queues };
 }
 
-export const QUEUE_METRICS: readonly Metric[] = [
+export const QUEUE_METRICS: readonly Metric<QueueReport>[] = [
   {
     name: 'quoin_queue_jobs',
     type: 'gauge',
     help: "Jobs of a queue that are ready, running, delayed or dead, in this node's replica",
     labels: ['bucket', 'queue', 'state'],
-    read: (sources) =>
-      readReport(sources).queues.flatMap(({ bucket, queue, jobs }) =>
+    read: ({ queues }) =>
+      queues.flatMap(({ bucket, queue, jobs }) =>
         Object.entries(jobs).map(([state, value]) => ({ labels: { bucket, queue, state }, value })),
       ),
   },
@@ -28,8 +27,8 @@ export const QUEUE_METRICS: readonly Metric[] = [
     type: 'gauge',
     help: 'Time for which the oldest ready or overdue job of a queue has waited for a worker, or 0 if there is none',
     labels: ['bucket', 'queue'],
-    read: (sources) =>
-      readReport(sources).queues.map(({ bucket, queue, oldestReadyMs }) => ({
+    read: ({ queues }) =>
+      queues.map(({ bucket, queue, oldestReadyMs }) => ({
         labels: { bucket, queue },
         value: oldestReadyMs / 1000,
       })),
@@ -39,8 +38,8 @@ export const QUEUE_METRICS: readonly Metric[] = [
     type: 'gauge',
     help: "Time for which the oldest job of a queue that misses its workers' schema has been refused, or 0 if there is none",
     labels: ['bucket', 'queue'],
-    read: (sources) =>
-      readReport(sources).queues.map(({ bucket, queue, oldestRefusedMs }) => ({
+    read: ({ queues }) =>
+      queues.map(({ bucket, queue, oldestRefusedMs }) => ({
         labels: { bucket, queue },
         value: oldestRefusedMs / 1000,
       })),
@@ -49,6 +48,6 @@ export const QUEUE_METRICS: readonly Metric[] = [
     name: 'quoin_queue_metrics_truncated',
     type: 'gauge',
     help: '1 if the search for queues has reached its limit, so that some may have no metrics',
-    read: (sources) => Number(readReport(sources).isTruncated),
+    read: ({ isTruncated }) => Number(isTruncated),
   },
 ];

@@ -11,6 +11,7 @@ import { COMPATIBLE_VERSION } from '../compatibility.js';
 import { clusterNodeId } from '../info/cluster-view.js';
 import type { ServerState } from '../server-state.js';
 import { CUT_OFF } from '../session/cut-off.js';
+import { checkRemoteClient } from '../session/login.js';
 import { checkCommandAccess } from '../session/rights.js';
 import type { ClientSession } from '../session/session.js';
 import { lower } from '../wire/args.js';
@@ -56,7 +57,7 @@ export function checkSentinelPortCall(
     return isCovered ? undefined : checkCommandAccess(client, entry, args, server.access);
   }
   if (server.sentinel.configuration.allowAnonymous) return undefined;
-  if (!server.access.isWaiting) return server.noAuthentication;
+  if (!server.access.isWaiting) return checkRemoteClient(client, server) ?? server.noAuthentication;
   // Clients try the next Sentinel when a connection closes, but not all of them after an error.
   client.closeWithoutReply();
   return server.usersUnknown;

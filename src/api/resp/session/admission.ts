@@ -15,6 +15,7 @@ import type { ServerState } from '../server-state.js';
 import { lower } from '../wire/args.js';
 import { invalidArgument, NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from '../wire/messages.js';
 import { checkMajority } from './cut-off.js';
+import { checkRemoteClient } from './login.js';
 import { checkCommandAccess, usesSelectedKeys } from './rights.js';
 import { checkKeys } from './routing.js';
 import type { ClientSession } from './session.js';
@@ -49,7 +50,7 @@ export function checkCall(
     );
   if (server.sentinel.configuration.allowAnonymous && isSentinelCall(entry, args))
     return checkSubscriberCommand(client, entry, args) ?? checkMajority(client, entry, server);
-  if (!server.access.isWaiting) return server.noAuthentication;
+  if (!server.access.isWaiting) return checkRemoteClient(client, server) ?? server.noAuthentication;
   // ioredis forgets a subscription that gets an error.
   if (entry.subscribes) client.closeWithoutReply();
   // PING stays allowed, so that probes can check that the node is alive.

@@ -84,6 +84,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
   readonly memory: ClientMemoryHolder;
   readonly remoteAddress: string;
   readonly localAddress: string;
+  readonly isRemote: boolean;
   readonly #server: ServerState;
   readonly #loop: IoLoop;
   readonly #socket: ClientSocket;
@@ -133,6 +134,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     this.#loop = loop;
     this.remoteAddress = socketAddress(accepted.remoteAddress, accepted.remotePort);
     this.localAddress = socketAddress(accepted.localAddress, accepted.localPort);
+    this.isRemote = server.access.isRemote(this.remoteAddress);
     this.#parser = new RequestParser(server.limits, server.inputBudget);
     const { node } = server;
     this.#pipeline = new Pipeline({

@@ -1,6 +1,7 @@
 /** Logging in, as AUTH and HELLO do it. */
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
 import type { Account } from '../../auth/access-control.js';
+import { createProtectedModeError } from '../../auth/protected-mode.js';
 import type { ServerState } from '../server-state.js';
 import { applyChangedRights } from './revocation.js';
 import type { ClientSession } from './session.js';
@@ -9,6 +10,12 @@ const WRONG_PASSWORD = new ErrorReply(
   'NOT_AUTHENTICATED',
   'WRONGPASS invalid username-password pair or user is disabled.',
 );
+
+/** Returns the error for a client that would need no login on loopback. */
+export function checkRemoteClient({ link }: ClientSession, { access }: ServerState): ErrorReply | undefined {
+  const account = link.isRemote ? access.openAccount : undefined;
+  return account && ErrorReply.from(createProtectedModeError(account.name));
+}
 
 /** Returns the reply of `welcome`, or an error when the login fails. */
 export function logInClient(

@@ -20,7 +20,8 @@ export function applyChangedRights(client: ClientSession, server: ServerState): 
   const { account, wait, subscriptions, tracking, transaction, isSubscriber, isMonitor } = client;
   // As in Redis, a disabled user keeps its open connections, but here only those that wait for nothing.
   const isWaiting = isSubscriber || isMonitor || (wait ?? tracking ?? transaction) !== undefined;
-  const isLoggedOut = account.isRemoved || (!account.user.enabled && isWaiting);
+  const hasLostPassword = client.link.isRemote && client.authenticated && server.access.isLocalOnly(account);
+  const isLoggedOut = account.isRemoved || hasLostPassword || (!account.user.enabled && isWaiting);
   const hasLostRights =
     subscriptions?.arePermitted() === false ||
     tracking?.isPermitted() === false ||

@@ -28,6 +28,8 @@ export interface ClientLink {
   /** `host:port` of both ends. */
   readonly remoteAddress: string;
   readonly localAddress: string;
+  /** Whether protected mode applies to the client. */
+  readonly isRemote: boolean;
   readonly ends: ConnectionEnds;
   /** Bytes of replies and messages that the socket has not sent. */
   readonly unsentBytes: number;
@@ -190,9 +192,10 @@ export class ClientSession {
   }
 
   get authenticated(): boolean {
-    if (this.#isAuthenticated === undefined && !this.account.isAssumed)
-      this.#isAuthenticated = this.account.isOpen;
-    return this.#isAuthenticated ?? this.account.isOpen;
+    if (this.#isAuthenticated !== undefined) return this.#isAuthenticated;
+    const needsNoLogin = this.account.isOpen && !this.link.isRemote;
+    if (!this.account.isAssumed) this.#isAuthenticated = needsNoLogin;
+    return needsNoLogin;
   }
 
   logIn(account: Account): void {

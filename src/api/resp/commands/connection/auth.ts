@@ -2,7 +2,7 @@
 import { DEFAULT_USER } from '../../../../access/user.js';
 import { SYNTAX_ERROR } from '../../../../keyspace/arguments.js';
 import { OK } from '../../../../keyspace/reply.js';
-import { logInClient } from '../../session/login.js';
+import { checkRemoteClient, logInClient } from '../../session/login.js';
 import { invalidArgument } from '../../wire/messages.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 
@@ -23,7 +23,8 @@ export const auth: ConnectionCommand = {
   inTransaction: 'queued',
   run(client, args, server) {
     if (args.length > 2) return SYNTAX_ERROR;
-    if (args.length === 1 && server.access.openAccount !== undefined) return NO_PASSWORD;
+    if (args.length === 1 && server.access.openAccount !== undefined)
+      return checkRemoteClient(client, server) ?? NO_PASSWORD;
     const name = args.length === 2 ? args[0]!.toString('utf8') : DEFAULT_USER;
     return logInClient(client, server, 'AUTH', name, args.at(-1)!, () => OK);
   },

@@ -2,7 +2,7 @@
 import { ErrorReply, MapReply, type Reply } from '../../../../keyspace/reply.js';
 import { COMPATIBLE_VERSION } from '../../compatibility.js';
 import { isValidName, NAME_REFUSED } from '../../info/client-list.js';
-import { logInClient } from '../../session/login.js';
+import { checkRemoteClient, logInClient } from '../../session/login.js';
 import type { ClientSession } from '../../session/session.js';
 import { bulk, lower, parseIntegerArg } from '../../wire/args.js';
 import { invalidArgument } from '../../wire/messages.js';
@@ -51,7 +51,9 @@ export const hello: ConnectionCommand = {
     }
     const greet = (): Reply => {
       if (!client.authenticated && !server.sentinel.configuration.allowAnonymous)
-        return server.access.isWaiting ? server.usersUnknown : NOT_AUTHENTICATED;
+        return server.access.isWaiting
+          ? server.usersUnknown
+          : (checkRemoteClient(client, server) ?? NOT_AUTHENTICATED);
       if (name !== undefined) client.name = name;
       client.protocol = version === 3 ? 3 : 2;
       return greeting(client);
