@@ -10,4 +10,5 @@ export { parseShards } from './shards/shard-list.js';
 export { decodeText } from './text.js';
 export { defaultConfiguration, type LogLevel, type NodeConfiguration } from './types.js';
 export { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from './units.js';
+export { readVariableOverrides } from './variable-settings.js';
 export { findUnexpandedKeys } from './variables.js';

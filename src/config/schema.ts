@@ -15,6 +15,7 @@ import { DEFAULT_ENGINE, ENGINES } from '../engine/engines.js';
 import { REPLICATIONS } from '../keyspace/replication-kinds/index.js';
 import { PLACEMENT_NAMES } from '../placement/index.js';
 import { FOUNDING_RULES, TOPOLOGY_NAMES } from '../topology/names.js';
+import { clusterSecretSetting } from './cluster-secret.js';
 import {
   DEFAULT_MASTER_NAME,
   DEFAULT_MOVE_BYTES_PER_SECOND,
@@ -342,7 +343,7 @@ export const configurationSchema = z.strictObject({
       topology: enumSetting(TOPOLOGY_NAMES).default('managed'),
       join: listSetting(address).default([]),
       founding: enumSetting(FOUNDING_RULES).default('all'),
-      secret: listSetting(text('a text')).default([]),
+      secret: clusterSecretSetting.default([]),
       shards: z.array(shardSchema, { error: () => 'must be a list of shards' }).default([]),
       replicas: integer(1, 16).default(3),
       placement: enumSetting(PLACEMENT_NAMES).default('balanced'),

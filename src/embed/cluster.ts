@@ -5,7 +5,7 @@
  */
 
 import { tmpdir } from 'node:os';
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { REDIS_DATABASES } from '../base/databases.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -37,6 +37,14 @@ import {
 import { checkStoreDirectory, holdsStore, holdsWholeStore } from './directory-path.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { addressesFrom, freeAddresses, START_ATTEMPTS } from './ports.js';
+import {
+  lacksPeerCredentials,
+  makeSecretFile,
+  newSecret,
+  readSecretFile,
+  SECRET_FILE,
+  withSecrets,
+} from './secret-file.js';
 import { type StartNodeOptions, toNodeConfiguration } from './start.js';
 import { startNodeWorker } from './start-worker.js';
 import { TemporaryDirectory } from './temporary-directory.js';
@@ -262,6 +270,14 @@ function addressesTaken(error: unknown, remedy: string): unknown {
   return new QuoinError('ADDRESS_IN_USE', `${error.message}; ${remedy}`, { cause: error });
 }
 
+/** A cluster with a directory keeps its secret there, so that further nodes can be given it. */
+function withClusterSecret(members: NodeConfiguration[], dir: string | undefined): NodeConfiguration[] {
+  if (!members.every(lacksPeerCredentials)) return members;
+  if (dir !== undefined) makeSecretFile(join(dir, SECRET_FILE));
+  const secrets = dir === undefined ? [newSecret()] : readSecretFile(join(dir, SECRET_FILE));
+  return members.map((member) => withSecrets(member, secrets));
+}
+
 async function startOnce(options: StartClusterOptions, layout: ClusterLayout): Promise<EmbeddedCluster> {
   const { dir, logger, readyTimeoutMs = READY_TIMEOUT_MS } = options;
   const members = layout.nodes.map(({ grpc }) => grpc);
@@ -296,7 +312,7 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
     // Written before the cluster can form: a formed cluster cannot be used without it.
     if (dir !== undefined) await writeLayout(dir, layout);
     const wantedBuckets = options.buckets?.map(({ name }) => name);
-    const members = await configurations(directory);
+    const members = withClusterSecret(await configurations(directory), dir);
     for (const configuration of members)
       nodes.push(
         new EmbeddedNode(configuration, {

@@ -1,3 +1,4 @@
 /** The only part of `config` that an application's thread loads. A dynamic import of the whole would bring the YAML parser too. */
 export { parseBucket } from '../config/buckets.js';
 export { buildFromValue } from '../config/parse.js';
+export { withAccessVariables } from '../config/variable-settings.js';

@@ -25,7 +25,7 @@ export interface NodeSettings {
     readonly topology?: 'managed' | 'static' | 'chord' | undefined;
     readonly join?: readonly string[] | undefined;
     readonly founding?: 'majority' | 'all' | undefined;
-    readonly secret?: readonly string[] | undefined;
+    readonly secret?: string | readonly string[] | undefined;
     readonly shards?: readonly {
       readonly name: string;
       readonly address: string;

@@ -43,10 +43,10 @@ export async function toNodeConfiguration(
   origin: string,
 ): Promise<NodeConfiguration> {
   const { logger: _, ...keys } = options;
-  let plain: unknown;
+  let plain: Readonly<Record<string, unknown>>;
   try {
     // Converts the options to the content of a file: members that are undefined are left out.
-    plain = JSON.parse(JSON.stringify(keys));
+    plain = JSON.parse(JSON.stringify(keys)) as typeof plain;
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause);
     throw new QuoinError('CONFIG_INVALID', `${origin}: the options are not plain data: ${reason}`, { cause });
@@ -56,9 +56,9 @@ export async function toNodeConfiguration(
       'CONFIG_INVALID',
       `${origin}: log.format: leave it out; the logger formats the lines`,
     );
-  const { buildFromValue } = await import('./configuration-check.js');
+  const { buildFromValue, withAccessVariables } = await import('./configuration-check.js');
   const rules = options.security?.users === undefined ? undefined : await import('../access/rules.js');
-  return withAbsolutePaths(buildFromValue(plain, origin, rules?.parseUser));
+  return withAbsolutePaths(buildFromValue(withAccessVariables(plain, process.env), origin, rules?.parseUser));
 }
 
 /** Replaces ports 0 by free ones before the start, because the other nodes and cluster clients need the numbers. */

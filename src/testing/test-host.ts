@@ -9,6 +9,7 @@ import { checkConfiguration, parseBucket } from '../config/index.js';
 import type { NodeConfiguration } from '../config/types.js';
 import type { Packet } from '../embed/packet.js';
 import type { FromWorker } from '../embed/protocol.js';
+import { newSecret } from '../embed/secret-file.js';
 import { ClientMemory } from './client-memory.js';
 import { startHttpRelay } from './http-relay.js';
 import { NodeSet } from './node-set.js';
@@ -25,6 +26,7 @@ function configure(
 ): NodeConfiguration[] {
   // No socket is opened for these: the nodes' network is in memory.
   const peers = ids.map((_, index) => `127.0.0.1:${index + 1}`);
+  const secret = newSecret();
   return ids.map((id, index) =>
     checkConfiguration(
       {
@@ -38,6 +40,7 @@ function configure(
         cluster: {
           join: ids.length === 1 ? [] : peers,
           replicas: ids.length,
+          secret,
           ...(preset === 'redis' && { databases: REDIS_DATABASES }),
         },
         storage: { scrubInterval: 'never', syncStrategy: 'blocking' },

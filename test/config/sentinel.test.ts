@@ -1,8 +1,8 @@
 /** The settings of Sentinels, from files and variables. */
 import { expect, test } from 'vitest';
 import { deriveProcessConfiguration } from '../../src/cli/start/process-configuration.js';
-import { readVariableOverrides } from '../../src/cli/start/variable-overrides.js';
 import { parseConfiguration } from '../../src/config/index.js';
+import { readVariableOverrides } from '../../src/config/variable-settings.js';
 import { withPorts } from '../../src/embed/start.js';
 
 const parse = (...overrides: string[]) => parseConfiguration('{}', 'quoin.yaml', overrides);

@@ -11,9 +11,9 @@ import { ROOT } from '../../bench/support/checkout.js';
 import { LAST_RELEASE, type Release, unpackRelease } from '../../bench/support/releases.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
-import { readVariableOverrides } from '../../src/cli/start/variable-overrides.js';
 import { parseConfiguration } from '../../src/config/index.js';
 import type { NodeConfiguration } from '../../src/config/types.js';
+import { readVariableOverrides } from '../../src/config/variable-settings.js';
 import {
   composeCommands,
   composeServices,

@@ -1,7 +1,7 @@
 /** `quoin config check [FILE]`: shows the configuration that a node would use, without starting it. */
 import type { Command } from 'commander';
 import { stringify } from 'yaml';
-import { toConfigurationDocument } from '../../config/index.js';
+import { readVariableOverrides, toConfigurationDocument } from '../../config/index.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { loadConfiguration } from '../start/configuration.js';
 
@@ -29,7 +29,8 @@ export function addConfigCommand(program: Command, { io }: CliContext): void {
       '\nExamples:\n  $ quoin config check quoin.yaml\n  $ quoin config check quoin.yaml --set cluster.replicas=1',
     )
     .action((file: string | undefined, options: CheckOptions) => {
-      const { configuration, warnings } = loadConfiguration(file, options.set ?? [], {
+      const overrides = [...readVariableOverrides(io.environment), ...(options.set ?? [])];
+      const { configuration, warnings } = loadConfiguration(file, overrides, {
         shard: options.shard,
       });
       for (const warning of warnings) printLine(io.stderr, `warning: ${warning}`);

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import type { ServedNode } from '../../api/serve.js';
 import { QuoinError } from '../../base/errors.js';
 import { parseAddress } from '../../base/network/address.js';
-import type { NodeConfiguration, NodeSelection } from '../../config/index.js';
+import { type NodeConfiguration, type NodeSelection, readVariableOverrides } from '../../config/index.js';
 import { toPeerAddress } from '../../embed/rejoin.js';
 import { watchStopRequests } from '../../env/real/platform/process-control.js';
 import type { NodeServer } from '../../node/types.js';
@@ -12,6 +12,7 @@ import { formatFailure } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { createLogger } from '../logger.js';
 import { loadConfiguration } from '../start/configuration.js';
+import { makeProcessesSecret, withOwnSecret } from '../start/own-secret.js';
 import {
   checkNoProcessLeftOut,
   checkProcessSettings,
@@ -23,7 +24,6 @@ import { checkShardDirectory } from '../start/shard-directory.js';
 import { parseSkippedCommands } from '../start/skipped-commands.js';
 import { superviseNode } from '../start/supervise-node.js';
 import { superviseProcesses } from '../start/supervise-processes.js';
-import { readVariableOverrides } from '../start/variable-overrides.js';
 import { withListeners } from '../up/listeners.js';
 
 interface StartOptions {
@@ -202,11 +202,13 @@ export function addStartCommand(program: Command, context: CliContext): void {
       const skippedCommands = parseSkippedCommands(given.skipCommand);
       const count = parseProcessCount(given.processes ?? '1');
       const options = await applyJoinToken(given);
-      const { configuration: configured, warnings } = loadConfiguration(
-        options.configFile ?? options.config,
+      const file = options.configFile ?? options.config;
+      const { configuration: loaded, warnings } = loadConfiguration(
+        file,
         [...readVariableOverrides(io.environment), ...toConfigOverrides(options)],
         toNodeChoice(options),
       );
+      const configured = withOwnSecret(loaded, file);
       const isChild = options.processNumber !== undefined;
       const configuration = isChild
         ? deriveProcessConfiguration(configured, Number(options.processNumber), count)
@@ -233,6 +235,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
           nodes,
           memoryBytes,
           args: process.argv.slice(2),
+          variables: makeProcessesSecret(configured, count),
         });
         return;
       }

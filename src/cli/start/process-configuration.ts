@@ -58,6 +58,17 @@ function findFirstContacts(configuration: NodeConfiguration, count: number): rea
   return readStoredMembers(configuration, count).flatMap(({ id, grpc }) => (id === node.id ? [] : grpc));
 }
 
+/** Returns whether the cluster consists of this machine's processes, as far as its configuration and its stored maps tell. */
+export function isLoneMachine(configuration: NodeConfiguration, count: number): boolean {
+  const { cluster, node } = configuration;
+  const first = toPeerAddress(configuration);
+  const own = Array.from({ length: count }, (_, index) => toProcessAddress(first, index + 1));
+  return (
+    cluster.join.every((address) => own.includes(address)) &&
+    readStoredMembers(configuration, count).every(({ id }) => parseProcessId(id).configuredId === node.id)
+  );
+}
+
 /** Returns the configuration of process `number` of `count`, counted from 1. */
 export function deriveProcessConfiguration(
   configuration: NodeConfiguration,

@@ -23,6 +23,8 @@ export interface ProcessesOptions {
   readonly memoryBytes?: number | undefined;
   /** The arguments of this command. */
   readonly args: readonly string[];
+  /** Variables for the nodes, in addition to those of this process. */
+  readonly variables?: Readonly<Record<string, string>>;
 }
 
 interface SupervisedNode {
@@ -38,6 +40,7 @@ export async function superviseProcesses({
   logger,
   nodes,
   args,
+  variables,
   memoryBytes,
 }: ProcessesOptions): Promise<number> {
   const cores = availableParallelism();
@@ -54,7 +57,7 @@ export async function superviseProcesses({
   });
 
   const launch = (node: SupervisedNode): SpawnedNode => {
-    const child = new SpawnedNode([...args, `--process-number=${node.number}`], 'inherit', memory);
+    const child = new SpawnedNode([...args, `--process-number=${node.number}`], 'inherit', memory, variables);
     node.crashes.noteStart();
     child.onMessage(() => {
       node.hasServed = true;

@@ -8,6 +8,7 @@ import { readWholeFile } from '../../env/real/platform/busy-files.js';
 import { type CliIo, printLine, shortPath } from '../io.js';
 
 const ADVICE = 'Settings belong in `quoin up --set key=value`, which the directory remembers.';
+const FIRST_WORDS = '# Written by quoin up';
 const LEADING_COMMENTS = /^(#.*\n)*/;
 
 const formatChecksum = (settings: string): string => `# Checksum: ${crc32(settings).toString(16)}\n`;
@@ -15,7 +16,11 @@ const formatChecksum = (settings: string): string => `# Checksum: ${crc32(settin
 export const toEditedPath = (path: string): string => `${path}.edited`;
 
 export function addGeneratedHeader(settings: string): string {
-  return `# Written by quoin up at each start: do not edit.\n# ${ADVICE}\n${formatChecksum(settings)}${settings}`;
+  return `${FIRST_WORDS} at each start: do not edit.\n# ${ADVICE}\n${formatChecksum(settings)}${settings}`;
+}
+
+export function isGeneratedFile(path: string): boolean {
+  return readWholeFile(path).toString().startsWith(FIRST_WORDS);
 }
 
 /** Returns the text of the file if replacing it with `settings` would lose an edit. Without a checksum, any difference counts. */

@@ -116,6 +116,7 @@ export class SpawnedNode {
     args: readonly string[],
     output: { readonly path: string } | 'inherit',
     { configuredBytes, nodeCount }: NodeMemory,
+    variables?: Readonly<Record<string, string>>,
   ) {
     const localNodes = nodeCount * readLocalNodeCount();
     const flags = buildNodeFlags(configuredBytes ?? computeDefaultBudget(localNodes));
@@ -124,7 +125,7 @@ export class SpawnedNode {
       this.#child = spawn(process.execPath, [...process.execArgv, ...flags, entryPath(), ...args], {
         detached: true,
         windowsHide: true,
-        env: { ...buildNodeEnvironment(), QUOIN_LOCAL_NODES: String(localNodes) },
+        env: { ...buildNodeEnvironment(), ...variables, QUOIN_LOCAL_NODES: String(localNodes) },
         stdio: ['ignore', log, log, 'ipc'],
       });
     } finally {

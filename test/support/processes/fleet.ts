@@ -34,6 +34,8 @@ export const LONG_QUORUM_TIMEOUT = '6s';
 const ASK_EVERY_MS = 200;
 const SPREAD_DEFAULT_BUCKET = { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' };
 const OUTPUT_KEPT_BYTES = 256 * 1024;
+/** The secret of a fleet. Its nodes get it as a variable, which earlier releases ignore. */
+export const FLEET_SECRET = 'the-secret-of-a-test-fleet';
 
 export interface Exit {
   readonly code: number | null;
@@ -52,9 +54,17 @@ export class QuoinProcess {
   readonly #child: ChildProcess;
 
   /** `wrapper`: a command that runs the rest of its arguments, such as `prlimit`. `program`: the script, when it is not of this build. */
-  constructor(words: readonly string[], wrapper: readonly string[] = [], program = QUOIN) {
+  constructor(
+    words: readonly string[],
+    wrapper: readonly string[] = [],
+    program = QUOIN,
+    variables: Readonly<Record<string, string>> = {},
+  ) {
     const [command = '', ...args] = [...wrapper, process.execPath, program, ...words];
-    this.#child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
+    this.#child = spawn(command, args, {
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      env: { ...process.env, ...variables },
+    });
     this.pid = this.#child.pid ?? 0;
     this.#child.stdout?.on('data', (chunk: Buffer) => {
       this.stdout = (this.stdout + chunk.toString()).slice(-OUTPUT_KEPT_BYTES);
@@ -121,6 +131,8 @@ export interface FleetOptions {
   readonly keys?: 'together' | 'spread';
   /** Keys of the `cluster` section. */
   readonly cluster?: Readonly<Record<string, unknown>>;
+  /** The value of `QUOIN_CLUSTER_SECRET`; empty for none. Default: `FLEET_SECRET`, unless the nodes have `cluster.secret` or certificates. */
+  readonly secret?: string;
   /** Roles other than the default ones, by node. */
   readonly roles?: Readonly<Record<string, readonly string[]>>;
   /** Other sections of the configuration. */
@@ -299,7 +311,13 @@ export class Fleet {
   ): QuoinProcess {
     if (this.#processes.get(id)?.alive === true) throw new Error(`node ${id} runs already`);
     const words = ['start', '--config', this.node(id).configurationPath, ...(options.words ?? [])];
-    const process = new QuoinProcess(words, options.wrapper, options.program);
+    const {
+      cluster,
+      secret = this.login !== undefined || cluster?.secret !== undefined ? '' : FLEET_SECRET,
+    } = this.#options;
+    const process = new QuoinProcess(words, options.wrapper, options.program, {
+      QUOIN_CLUSTER_SECRET: secret,
+    });
     this.#processes.set(id, process);
     this.#everStarted.push({ id, process });
     return process;
