@@ -31,7 +31,7 @@ const LAYERS = [
  */
 const PUBLIC_FILES = {
   env: `
-    background-syncs state-file
+    background-syncs proving-link state-file
     env system-errors real/(clock directory-lock disk disk-errors exit-guard git-ignore grpc-network index memory open-files
     permissions quiet-collection random watchdog) real/background/(file-threads off-pool peer-lookup)
     real/locking/(held-lock lock-file)
@@ -72,7 +72,7 @@ const PUBLIC_FILES = {
     active-slots arrangement bucket-policy cluster-size formation kept-moves known-map level-changes log-replicas
     logs map map-change map-codec map-state membership-plan node-settings replica-changes response-cache
     slot-changes user-changes`,
-  peers: 'frame hello membership peer-hub peer-polls peer-requests pulses',
+  peers: 'frame hello membership peer-credentials peer-gate peer-hub peer-polls peer-requests pulses',
   replication: `
     busy-notices checkpointer client-clock condition-waiter disk-space-status disk-watch driver group-note
     read-position readiness-reason reply-collector request runtime script-watch starvation log/(data-replica-host group-status

@@ -209,8 +209,11 @@ function withPreset(drawn: NodeConfiguration, { swarm: { preset }, index }: Node
   };
 }
 
+const CLUSTER_SECRET = 'the secret of a simulated cluster';
+
 export async function startNode(start: NodeStart): Promise<NodeServer> {
-  const configuration = withPreset(buildConfiguration(start), start);
+  const drawn = withPreset(buildConfiguration(start), start);
+  const configuration = { ...drawn, cluster: { ...drawn.cluster, secrets: [CLUSTER_SECRET] } };
   return createNode(start.overrides?.configure(configuration) ?? configuration, {
     env: start.env,
     logger: SILENT_LOGGER,

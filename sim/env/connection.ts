@@ -5,6 +5,7 @@
  * event follows `onClose`, and none reaches the side that closed.
  */
 import type { Link, LinkCloseReason, LinkEvents } from '../../src/env/env.js';
+import { isProofFrame } from '../../src/env/proving-link.js';
 import { nodeOfAddress } from './addresses.js';
 import type { NetworkCounters, NetworkFaults } from './network-faults.js';
 import type { SeededRandom } from './random.js';
@@ -24,6 +25,7 @@ interface ConnectionFabric {
   readonly scheduler: Scheduler;
   readonly random: SeededRandom;
   readonly faults: NetworkFaults;
+  readonly delaysProofs: boolean;
   readonly counters: NetworkCounters;
   readonly bindings: ReadonlyMap<string, Binding>;
   readonly connections: Set<Connection>;
@@ -74,7 +76,11 @@ class Endpoint implements Link {
 
   send(frame: Uint8Array): boolean {
     if (this.closed || !this.process.alive) return true;
-    return this.peer.#accept(frame);
+    if (this.connection.fabric.delaysProofs || !isProofFrame(frame)) return this.peer.#accept(frame);
+    if (this.peer.closed) return true;
+    this.connection.handOver();
+    this.peer.events?.onFrame(Buffer.from(frame));
+    return true;
   }
 
   close(): void {
@@ -206,6 +212,7 @@ export class Connection {
   /** The far end. Its process is known once the connection is accepted. */
   readonly accepted: Endpoint;
   readonly #address: string;
+  #binding: Binding | undefined;
   #keepalive: ScheduledEvent | undefined;
 
   constructor(fabric: ConnectionFabric, process: SimulatedProcess, address: string, events: LinkEvents) {
@@ -242,11 +249,12 @@ export class Connection {
       return;
     }
     this.accepted.process = binding.process;
+    this.#binding = binding;
     binding.links.add(this);
     this.accepted.open = true;
     scheduler.schedule(0, binding.process, () => {
       if (!this.accepted.closed) {
-        this.accepted.events = binding.accept(this.accepted);
+        this.handOver();
         this.accepted.arm();
       }
     });
@@ -257,6 +265,11 @@ export class Connection {
       this.dialled.arm();
     });
     this.#watch();
+  }
+
+  /** Gives the accepted end to its listener, unless that has it already. */
+  handOver(): void {
+    this.accepted.events ??= this.#binding?.accept(this.accepted);
   }
 
   /** Checks at intervals whether the two ends can still reach each other. */

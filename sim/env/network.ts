@@ -21,6 +21,8 @@ export class SimulatedFabric {
   readonly random: SeededRandom;
   readonly counters: NetworkCounters = { frames: 0, drops: 0, duplicates: 0, reorders: 0, resets: 0 };
   faults: NetworkFaults = CALM_NETWORK;
+  /** Whether the steps of a proof travel as other frames do. Otherwise they are part of the dial, and take no time and no draw. */
+  delaysProofs = false;
   readonly bindings = new Map<string, Binding>();
   readonly #nodes: number;
   /** `from * nodes + to`: 1 when the path is blocked. */

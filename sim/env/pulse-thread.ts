@@ -2,7 +2,7 @@
  * The pulse thread of a simulated process. An event that works runs to its end at once, with its clock ahead of virtual time, and the
  * thread observes that work afterwards. So what the event loop writes takes effect late, and what it reads includes the work ahead.
  */
-import { type Clock, MAX_WORK_MS, type Network, type PulseThread } from '../../src/env/env.js';
+import { type Clock, MAX_WORK_MS, type Network, type PulseThread, type Random } from '../../src/env/env.js';
 import { PulseSender } from '../../src/env/pulse-sender.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
 
@@ -10,6 +10,7 @@ interface ThreadSetting {
   readonly scheduler: Scheduler;
   readonly loop: SimulatedProcess;
   readonly clock: Clock;
+  readonly random: Random;
   readonly network: Network;
   readonly overdueMs: number;
   readonly close: () => void;
@@ -19,6 +20,7 @@ export function simulatePulseThread({
   scheduler,
   loop,
   clock,
+  random,
   network,
   overdueMs,
   close,
@@ -40,11 +42,11 @@ export function simulatePulseThread({
     starvedMs = durationMs;
   };
   const watched = { readDueMs, readProcessorMs, readQueuedMs: () => loop.queuedMs, addWork, setStarvedMs };
-  const sender = new PulseSender(clock, network, watched, overdueMs);
+  const sender = new PulseSender({ clock, random, network }, watched, overdueMs);
   return {
     close,
     readStarvedMs: () => starvedMs,
-    order: (order) => clock.soon(() => sender.order(order)),
+    order: (order, proof) => clock.soon(() => sender.order(order, proof)),
     planTick: (nextDueMs) => {
       readDueMs();
       planned = { dueMs: nextDueMs, fromMs: loop.busyUntilMs };

@@ -201,10 +201,19 @@ export interface DirectoryLock {
 
 /**
  * Why a link ended. `refused`: no process listens there, which after an open link means that the process has died. `unresolved`:
- * the host name has no address. `untrusted`: its certificate is not accepted.
+ * the host name has no address. `untrusted`: its certificate is not accepted. `unproved`: one end has not proved the secret that the
+ * other demands. `looped`: no proof is given, because both ends are the same process.
  */
 export type LinkCloseReason =
-  'refused' | 'closed' | 'reset' | 'unreachable' | 'unresolved' | 'rejected' | 'untrusted';
+  | 'refused'
+  | 'closed'
+  | 'reset'
+  | 'unreachable'
+  | 'unresolved'
+  | 'rejected'
+  | 'untrusted'
+  | 'unproved'
+  | 'looped';
 
 /** Events that a link reports to its owner. None comes after `onClose`. */
 export interface LinkEvents {
@@ -226,6 +235,8 @@ export interface Link {
    * check.
    */
   readonly isAuthorizedFor?: (node: string) => boolean;
+  /** Whether the other end of the open link has shown a certificate of this cluster. */
+  readonly hasCertificate?: boolean;
   /**
    * Queues one frame. Returns false when the sender should wait for `onDrain` (the frame is queued all the same).
    * The bytes must not change afterwards.
@@ -257,6 +268,21 @@ export type PulseFrames = Readonly<Record<'busy' | 'pulse' | 'done', Uint8Array>
 /** The addresses to which a pulse thread keeps links, each with the frames for the peers that it leads to. */
 export type PulseOrder = ReadonlyMap<string, readonly PulseFrames[]>;
 
+/** One end of the proof of a secret (`proving-link.ts`). */
+export interface ProofIdentity {
+  readonly node: string;
+  /** A random id, by which a process recognizes a link to itself. */
+  readonly process: string;
+  /** The first is proved, and a proof of any is accepted. */
+  readonly secrets: readonly string[];
+}
+
+export interface PulseProof {
+  readonly identity: ProofIdentity;
+  /** Whether frames go only to peers that have proved themselves. */
+  readonly isDemanded: boolean;
+}
+
 export interface PulseOptions {
   /** How late a tick must be before the thread reports work. */
   readonly overdueMs: number;
@@ -266,7 +292,7 @@ export interface PulseOptions {
 
 /** A thread that sends frames while the event loop computes. It stops with its process, and does not keep that alive. */
 export interface PulseThread {
-  order(order: PulseOrder): void;
+  order(order: PulseOrder, proof?: PulseProof): void;
   /** Tells the thread when the event loop's next tick is due. */
   planTick(dueMs: number): void;
   /** Returns the total time for which the thread has seen the loop compute past a due tick. */
@@ -280,6 +306,8 @@ export interface PulseThread {
 export interface Env {
   readonly clock: Clock;
   readonly random: Random;
+  /** The source of the challenges that peers answer. Default: `random`. With another, a secret changes no draw of a simulated run. */
+  readonly proofRandom?: Random;
   readonly disk: Disk;
   readonly network: Network;
   readonly watchdog: Watchdog;

@@ -11,11 +11,15 @@
 import {
   type Clock,
   type Link,
+  type LinkEvents,
   MAX_WORK_MS,
   type Network,
   type PulseFrames,
   type PulseOrder,
+  type PulseProof,
+  type Random,
 } from './env.js';
+import { ProvingLink } from './proving-link.js';
 import { type LoopTimes, StarvationMeter } from './starvation-meter.js';
 
 const PULSE_INTERVAL_MS = 100;
@@ -48,19 +52,28 @@ interface Stall {
   nextPulseMs: number;
 }
 
+interface PulseEnv {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly network: Pick<Network, 'dial'>;
+}
+
 export class PulseSender {
   readonly #clock: Clock;
+  readonly #random: Random;
   readonly #network: Pick<Network, 'dial'>;
   readonly #loop: WatchedLoop;
   readonly #overdueMs: number;
   readonly #starvation: StarvationMeter;
   readonly #links = new Map<string, PulseLink>();
   #order: PulseOrder = new Map();
+  #proof: PulseProof | undefined;
   #nextDialMs = 0;
   #stall: Stall | undefined;
 
-  constructor(clock: Clock, network: Pick<Network, 'dial'>, loop: WatchedLoop, overdueMs: number) {
+  constructor({ clock, random, network }: PulseEnv, loop: WatchedLoop, overdueMs: number) {
     this.#clock = clock;
+    this.#random = random;
     this.#network = network;
     this.#loop = loop;
     this.#overdueMs = overdueMs;
@@ -68,7 +81,8 @@ export class PulseSender {
     clock.setTimer(0, this.#wake);
   }
 
-  order(order: PulseOrder): void {
+  order(order: PulseOrder, proof: PulseProof | undefined): void {
+    this.#proof = proof;
     this.#order = order;
     for (const [address, { link }] of this.#links) {
       if (order.has(address)) continue;
@@ -139,7 +153,7 @@ export class PulseSender {
     const setWritable = (): void => {
       entry.isWritable = true;
     };
-    const link = this.#network.dial(address, {
+    const link = this.#open(address, {
       onOpen: setWritable,
       onFrame: () => {},
       onDrain: setWritable,
@@ -149,5 +163,18 @@ export class PulseSender {
     });
     const entry: PulseLink = { link, isWritable: false, hasSentBusy: false };
     this.#links.set(address, entry);
+  }
+
+  #open(address: string, events: LinkEvents): Link {
+    if (this.#proof === undefined) return this.#network.dial(address, events);
+    const policy = {
+      identity: this.#proof.identity,
+      clock: this.#clock,
+      random: this.#random,
+      maySend: () => this.#proof?.isDemanded !== true,
+      // The thread reads no frame.
+      mayReceive: () => true,
+    };
+    return ProvingLink.dial(policy, (inner) => this.#network.dial(address, inner), events);
   }
 }

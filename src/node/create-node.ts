@@ -38,6 +38,7 @@ import { Starts } from './directory/starts.js';
 import type { NodeDependencies } from './lifecycle.js';
 import { loadMemoryBuckets } from './memory-loading.js';
 import { Node } from './node.js';
+import { checkPeerCredentials, readPeerCredentials } from './peer-access.js';
 
 /**
  * Rejects with `QuoinError` when the configuration or the data directory does not allow a start. A damaged disk store is rebuilt
@@ -164,6 +165,11 @@ async function openNode(
       syncsLater: configuration.storage.sync !== 'always',
       note: (name) => host.note(name),
     });
+    checkPeerCredentials(
+      configuration,
+      (dependencies.users ?? []).length > 0,
+      () => new KnownMap(env.disk, directory).stored()?.newest,
+    );
     const isNew = !env.disk.exists(`${directory}/${IDENTITY_FILE}`);
     const identity = openIdentity(
       env,
@@ -212,6 +218,7 @@ async function openNode(
         directory,
         address: configuration.listen.grpc,
         elsewhere: configuration.cluster.join,
+        credentials: readPeerCredentials(configuration),
         settings: settingsBeforeStart(configuration.cluster.topology, {
           cluster: configuration.cluster,
           buckets: configuration.buckets,

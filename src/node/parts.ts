@@ -16,6 +16,7 @@ import { parseBucketId } from '../engine/disk/table-names.js';
 import type { EngineHost } from '../engine/engine-host.js';
 import type { Clock, Env, LockGuard } from '../env/env.js';
 import { Membership } from '../peers/membership.js';
+import type { PeerAccess } from '../peers/peer-gate.js';
 import { PeerHub } from '../peers/peer-hub.js';
 import { HeartbeatSchedule, IDLE_FACTOR } from '../protocol/heartbeat-schedule.js';
 import type { NodeId } from '../protocol/log-core.js';
@@ -71,6 +72,7 @@ import type { Starts } from './directory/starts.js';
 import { LeaderGossip } from './leader-gossip.js';
 import type { LifecycleControl } from './lifecycle-control.js';
 import { Links } from './links.js';
+import { readPeerCredentials } from './peer-access.js';
 import { PeerListener } from './peer-listener.js';
 import { PeerMessages } from './peer-messages.js';
 import { Router } from './routing/router.js';
@@ -124,6 +126,7 @@ export class NodeParts {
   readonly known: KnownMap;
   readonly level: NodeLevel;
   readonly conditions: ConditionWaiter;
+  readonly peerAccess: PeerAccess;
   readonly peers: PeerHub;
   readonly diskSpace: ClusterDiskSpace;
   readonly time: ClusterTime;
@@ -216,7 +219,12 @@ export class NodeParts {
     this.conditions = new ConditionWaiter(clock, () => lifecycle.noteActivity());
     // Link events concern parts that are created later, so the listener looks them up on this object.
     const listener = new PeerListener(this, lifecycle, { self, clusterName: cluster.name, starts, logger });
-    this.peers = new PeerHub(env, self.id, self.incarnation, listener);
+    this.peerAccess = {
+      credentials: readPeerCredentials(configuration),
+      hasConfiguredUsers: users.length > 0,
+      getMap: () => this.known.latest ?? lifecycle.storedMap,
+    };
+    this.peers = new PeerHub(env, self.id, self.incarnation, listener, this.peerAccess);
     this.level = level;
     this.peers.onLevelRaise(level.inUse);
     level.addListener(this.peers);

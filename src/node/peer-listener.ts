@@ -65,6 +65,8 @@ export class PeerListener implements PeerHandlers {
   readonly #options: PeerListenerOptions;
   /** Impostors that were already logged. */
   readonly #impostors = new Set<string>();
+  /** The hosts of callers without a proof that were already logged. */
+  readonly #unproved = new Set<string>();
   /** The encoded map, which every new link starts with. It is kept because encoding a large map takes long. */
   #encoded: { readonly map: ClusterMap; readonly text: string } | undefined;
 
@@ -262,6 +264,16 @@ export class PeerListener implements PeerHandlers {
     this.#options.logger.error(
       { peer: node, host },
       'a process that claims to be this peer was refused: its certificate does not name it; check security.tls.cert on that host',
+    );
+  }
+
+  onUnproved(address: string): void {
+    const { host } = splitAddress(address);
+    if (this.#unproved.has(host) || this.#unproved.size >= MAX_LOGGED_IMPOSTORS) return;
+    this.#unproved.add(host);
+    this.#options.logger.warn(
+      { host },
+      'a process that calls as a peer was refused, because it has not proved cluster.secret: give it and this node the same one, or certificates from `quoin init`',
     );
   }
 

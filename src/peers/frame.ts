@@ -135,6 +135,7 @@ export const MESSAGE = {
   slotsDurable: 65,
   /** A node that has hung asks a log's leader whether that has missed it, and the response. */
   contact: 66,
+  // Kind 67 is a step of the proof of `cluster.secret`, which never reaches the hub (`env/proving-link.ts`).
   /** The requests and reports by which a shard with manual failover gets another primary. */
   takeover: 68,
 } as const;

@@ -85,7 +85,7 @@ export class Introductions {
       onOpen: () => this.#greet(outbox, link),
       onFrame: (frame) => finish(this.#host.tryDecodeHeader(frame)),
       onDrain: () => outbox.onDrain(),
-      onClose: () => finish(undefined),
+      onClose: (reason) => finish(reason === 'looped' ? this.#host.header() : undefined),
     });
     const timer = env.clock.setTimer(timeoutMs, () => finish(undefined));
     this.#pendingProbes.add(end);

@@ -29,6 +29,8 @@ export const OUTCOMES: Readonly<Record<LinkCloseReason, string>> = {
   unresolved: 'the host name cannot be resolved',
   rejected: 'the process that listens there is not a node',
   untrusted: 'its certificate is not accepted',
+  unproved: 'it and this node do not prove the same cluster.secret to each other',
+  looped: 'this node itself listens there',
 };
 
 export interface PeerEvents {

@@ -11,7 +11,14 @@ import { ByteWriter } from '../base/encoding/bytes.js';
 import { type Codec, encode, flag, fromLevel, text, variants, varint } from '../base/encoding/codec.js';
 import { asError } from '../base/errors.js';
 import { getLevel } from '../base/levels.js';
-import { type Env, MAX_WORK_MS, type PulseFrames, type PulseOrder, type PulseThread } from '../env/env.js';
+import {
+  type Env,
+  MAX_WORK_MS,
+  type PulseFrames,
+  type PulseOrder,
+  type PulseProof,
+  type PulseThread,
+} from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
 import {
   beginMessage,
@@ -96,6 +103,7 @@ export interface PulsesHost {
   listRoutes(): readonly PulseRoute[];
   /** Returns a number that grows when these may have changed. */
   countRouteChanges(): number;
+  getProof(): PulseProof | undefined;
   /** Called for the first failure of the thread. */
   onFailure(error: Error): void;
 }
@@ -139,7 +147,7 @@ export class Pulses {
     const order = this.#buildOrder(header);
     if (this.#thread === undefined && order.size > 0 && nowMs >= this.#nextStartMs)
       this.#start(nowMs, overdueMs);
-    this.#thread?.order(order);
+    this.#thread?.order(order, this.#host.getProof());
   }
 
   close(): void {

@@ -42,7 +42,12 @@ export function dialLink(
     },
   });
   const timer = setTimeout(() => stream.abort('unreachable'), DIAL_TIMEOUT_MS);
-  const link = new GrpcLink(address, stream, (node) => security?.speaksFor(socket, node) ?? true);
+  const link = new GrpcLink(
+    address,
+    stream,
+    (node) => security?.speaksFor(socket, node) ?? true,
+    tls !== undefined,
+  );
   link.attach(events);
   return link;
 }

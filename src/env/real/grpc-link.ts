@@ -19,6 +19,7 @@ export interface FrameStream {
 export class GrpcLink implements Link {
   readonly remoteAddress: string;
   readonly isAuthorizedFor: (node: string) => boolean;
+  readonly hasCertificate: boolean;
   readonly #stream: FrameStream;
   #events: LinkEvents | undefined;
   #closed = false;
@@ -29,7 +30,13 @@ export class GrpcLink implements Link {
   #wantsDrain = false;
   readonly #written = (): void => this.#frameLeft();
 
-  constructor(remoteAddress: string, stream: FrameStream, isAuthorizedFor: (node: string) => boolean) {
+  constructor(
+    remoteAddress: string,
+    stream: FrameStream,
+    isAuthorizedFor: (node: string) => boolean,
+    hasCertificate: boolean,
+  ) {
+    this.hasCertificate = hasCertificate;
     this.remoteAddress = remoteAddress;
     this.#stream = stream;
     this.isAuthorizedFor = isAuthorizedFor;

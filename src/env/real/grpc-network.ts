@@ -160,6 +160,8 @@ class GrpcListener implements Listener {
       `${socket.remoteAddress}:${socket.remotePort}`,
       stream,
       (node) => this.#security?.speaksFor(socket, node) ?? true,
+      // `isNode` has checked the certificate of an encrypted connection.
+      this.#security !== undefined && 'encrypted' in socket,
     );
     return stream;
   }
@@ -190,7 +192,7 @@ class GrpcListener implements Listener {
     // The library does not show which certificate a call comes with.
     const isAnyNode = (): boolean => this.#security === undefined;
     return new GrpcClientServer(
-      (address, stream) => this.#acceptStream(address, stream, isAnyNode),
+      (address, stream) => this.#acceptStream(address, stream, isAnyNode, false),
       addServices,
       this.#offer?.idleTimeoutMs,
     );
@@ -200,8 +202,9 @@ class GrpcListener implements Listener {
     remoteAddress: string,
     stream: FrameStream,
     mayBe: (node: string) => boolean,
+    hasCertificate: boolean,
   ): GrpcStreamEvents {
-    const link = new GrpcLink(remoteAddress, stream, mayBe);
+    const link = new GrpcLink(remoteAddress, stream, mayBe, hasCertificate);
     this.#links.add(link);
     link.attach(this.#accept(link));
     return {

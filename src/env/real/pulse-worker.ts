@@ -6,6 +6,7 @@ import { RealClock } from './clock.js';
 import { type DialSecurity, dialLink } from './grpc-dial.js';
 import type { PulseWorkerData, PulseWorkerOrder } from './pulse/pulse-thread.js';
 import { openProcessorTime, openProcessTimes, openQueuedTime, SharedLoop } from './pulse/shared-loop.js';
+import { RealRandom } from './random.js';
 
 const { cells, statisticsPath, isEmbedded, overdueMs } = workerData as PulseWorkerData;
 const loop = new SharedLoop(cells);
@@ -24,8 +25,11 @@ const security: DialSecurity = {
 };
 
 const sender = new PulseSender(
-  new RealClock(),
-  { dial: (address, events) => dialLink(reads, security, address, events) },
+  {
+    clock: new RealClock(),
+    random: new RealRandom(),
+    network: { dial: (address, events) => dialLink(reads, security, address, events) },
+  },
   {
     readDueMs: () => loop.readDueMs(),
     readProcessorMs: openProcessorTime(statisticsPath),
@@ -39,5 +43,5 @@ const sender = new PulseSender(
 
 parentPort?.on('message', (message: PulseWorkerOrder) => {
   tls = message.tls;
-  sender.order(message.order);
+  sender.order(message.order, message.proof);
 });

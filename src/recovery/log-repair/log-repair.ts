@@ -28,6 +28,7 @@ import {
   type NodeDescription,
 } from '../../cluster/map.js';
 import type { Env } from '../../env/env.js';
+import type { PeerCredentials } from '../../peers/peer-credentials.js';
 import type { HardState, LastEntry, LogEntry, NodeId } from '../../protocol/log-core.js';
 import { toRecoveredHardState } from '../../protocol/primary/appointment.js';
 import { type PrimaryRepairPlan, planPrimaryRepair } from '../../protocol/primary/log-repair.js';
@@ -86,6 +87,7 @@ export interface LogRepairOptions {
   /** The address at which this node listens for its peers. */
   readonly address: string;
   readonly elsewhere: readonly string[];
+  readonly credentials: PeerCredentials;
   /** The settings that nodes compare in their handshake (`Topology.settings`). */
   readonly settings: string;
   readonly protocols: readonly LogProtocol[];
@@ -499,10 +501,10 @@ class LogRepair implements LogSource {
   }
 
   async #open(): Promise<RepairClient> {
-    const { env, self, map, settings, elsewhere, address, cause } = this.#options;
+    const { env, self, map, settings, elsewhere, credentials, address, cause } = this.#options;
     if (this.#repairClient !== undefined) return this.#repairClient;
     if (map === undefined) throw cause;
-    const repairClient = new RepairClient({ env, self, map, settings, elsewhere, source: this });
+    const repairClient = new RepairClient({ env, self, map, settings, elsewhere, credentials, source: this });
     this.#repairClient = repairClient;
     await repairClient.open(address);
     return repairClient;

@@ -9,6 +9,7 @@ import { encodeMap } from '../../cluster/map-codec.js';
 import type { Env, Timer } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Hello } from '../../peers/hello.js';
+import type { PeerCredentials } from '../../peers/peer-credentials.js';
 import { PeerHub } from '../../peers/peer-hub.js';
 import { createProcessIds, PeerRequests } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -36,6 +37,7 @@ export interface RepairClientOptions {
   readonly settings: string;
   /** Possible addresses of nodes that have moved. */
   readonly elsewhere: readonly string[];
+  readonly credentials: PeerCredentials;
   readonly source: LogSource;
 }
 
@@ -55,20 +57,26 @@ export class RepairClient {
   #ticking: Timer | undefined;
 
   constructor(options: RepairClientOptions) {
-    const { env, self, map } = options;
+    const { env, self, map, credentials } = options;
     this.#options = options;
     this.#mapText = encodeMap(map).toString('utf8');
-    this.#hub = new PeerHub(env, self.id, self.incarnation, {
-      hello: (_, wantsResponse) => this.#hello(wantsResponse),
-      helloMap: () => this.#mapText,
-      onHello: ({ clusterName }) => clusterName === map.clusterName,
-      knows: (node, incarnation) =>
-        map.nodes.some((known) => known.id === node && known.incarnation === incarnation),
-      onMessage: (from, kind, group, body) => this.#receive(from, kind, group, body),
-      onNewerEpoch: () => {},
-      onPeerUp: () => {},
-      onPeerDead: () => {},
-    });
+    this.#hub = new PeerHub(
+      env,
+      self.id,
+      self.incarnation,
+      {
+        hello: (_, wantsResponse) => this.#hello(wantsResponse),
+        helloMap: () => this.#mapText,
+        onHello: ({ clusterName }) => clusterName === map.clusterName,
+        knows: (node, incarnation) =>
+          map.nodes.some((known) => known.id === node && known.incarnation === incarnation),
+        onMessage: (from, kind, group, body) => this.#receive(from, kind, group, body),
+        onNewerEpoch: () => {},
+        onPeerUp: () => {},
+        onPeerDead: () => {},
+      },
+      { credentials, hasConfiguredUsers: false, getMap: () => map },
+    );
     this.#requests = new PeerRequests({
       clock: env.clock,
       timers: env.clock,

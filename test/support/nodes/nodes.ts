@@ -62,6 +62,10 @@ export interface StartOptions {
   readonly acceptsCopy?: boolean;
   readonly skippedCommands?: NodeDependencies['skippedCommands'];
   readonly logger?: Logger;
+  /** The values of `cluster.secret`. By default all nodes have the same one. */
+  readonly secrets?: readonly string[];
+  readonly trustedNetwork?: boolean;
+  readonly users?: NodeDependencies['users'];
   /**
    * The host at which the others reach the node, by default its machine. `ports` are for a node that moves, and default to 7001,
    * 8001 and 9001.
@@ -95,6 +99,8 @@ export const EVENTUAL_BUCKET: BucketSpecification = {
   ttlMs: 0,
   quorum: { n: 3, r: 2, w: 2 },
 };
+
+export const CLUSTER_SECRET = 'the secret of all simulated nodes';
 
 /** The election timeout of every node. */
 export const ELECTION_TIMEOUT_MS = 300;
@@ -167,6 +173,7 @@ export class NodeWorld {
           ...defaults.cluster,
           name: options.clusterName ?? 'test',
           join: options.join ?? this.machines.map((machine) => machine.address),
+          secrets: options.secrets ?? [CLUSTER_SECRET],
           founding: options.founding ?? defaults.cluster.founding,
           replicas: options.replicas ?? 3,
           placement: options.placement ?? defaults.cluster.placement,
@@ -187,6 +194,7 @@ export class NodeWorld {
           syncStrategy: options.syncStrategy ?? 'auto',
           checkpointIntervalMs: options.checkpointIntervalMs ?? 1000,
         },
+        ...(options.trustedNetwork === true ? { security: { trustedNetwork: true } } : {}),
         quorum: { ...defaults.quorum, ...options.quorum },
         buckets: options.buckets ?? [this.#keys === 'spread' ? SPREAD_BUCKET : shippedBucket],
       },
@@ -209,6 +217,7 @@ export class NodeWorld {
             }
           : {}),
         release: options.release,
+        users: options.users ?? [],
         skippedCommands: options.skippedCommands,
         acceptsCopy: options.acceptsCopy === true,
         ...(options.checkEngine === undefined ? {} : { checkEngine: options.checkEngine }),

@@ -3,7 +3,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { isMainThread, Worker } from 'node:worker_threads';
 import type { PeerSecurity } from '../../../base/network/connection-security.js';
 import { sourceUrl } from '../../../base/source-folder.js';
-import type { PulseOptions, PulseOrder, PulseThread } from '../../env.js';
+import type { PulseOptions, PulseOrder, PulseProof, PulseThread } from '../../env.js';
 import { probeDescriptors } from '../open-files.js';
 import { findThreadStatistics, SharedLoop } from './shared-loop.js';
 
@@ -19,6 +19,7 @@ export interface PulseWorkerData {
 
 export interface PulseWorkerOrder {
   readonly order: PulseOrder;
+  readonly proof: PulseProof | undefined;
   /** The TLS options by address. Each order has them, so that new links use a renewed certificate. */
   readonly tls: ReadonlyMap<string, ConnectionOptions | undefined>;
 }
@@ -51,9 +52,9 @@ export function startPulseThread(security: PeerSecurity | undefined, pulse: Puls
     return options && { ...options, checkServerIdentity: undefined };
   };
   return {
-    order: (order) => {
+    order: (order, proof) => {
       const tls = new Map([...order.keys()].map((address) => [address, getTlsOptions(address)]));
-      worker.postMessage({ order, tls } satisfies PulseWorkerOrder);
+      worker.postMessage({ order, proof, tls } satisfies PulseWorkerOrder);
     },
     planTick: (dueMs) => loop.planTick(dueMs),
     readWorkedMs: () => loop.readWorkedMs(),
