@@ -695,7 +695,13 @@ export abstract class Replica<Read>
       this.leave();
     });
     this.#failed = true;
+    this.refuseReads();
     this.host.checkpointer.request(onDone);
+  }
+
+  /** Rejects the reads of a replica that has stopped, so that their routes ask another one. */
+  protected refuseReads(): void {
+    this.#reads.refuseAll();
   }
 
   note(): GroupNote {
@@ -896,6 +902,10 @@ export abstract class Replica<Read>
 
   /** Informs the barrier once this replica has applied everything that was acknowledged before this call. */
   awaitUpToDate(barrier: Barrier): void {
+    if (this.#failed) {
+      barrier.refused();
+      return;
+    }
     this.core.requestRead(this.#reads.addBarrier(barrier), this.host.env.clock.monotonicMs());
     this.markDirty();
   }

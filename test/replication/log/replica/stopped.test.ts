@@ -81,3 +81,24 @@ test('a replica that leaves its group gives up its log only after a checkpoint w
   ]);
   expect(follower.digests().size).toBe(0);
 });
+
+test('a replica that leaves its group rejects the reads and barriers that wait for a leader or for entries', () => {
+  const { world, leader, follower, submit, isolate } = startGroup();
+  follower.mayApply = false;
+  world.run('SET', 'k', 'new');
+  const confirmed = world.request(['GET', 'k']);
+  follower.replica.reads.enqueueFollowerRead(confirmed);
+  world.pass(20);
+  isolate(leader);
+  const unconfirmed = submit('GET', 'k');
+  const barrier = { passed: vi.fn(), refused: vi.fn() };
+  leader.replica.awaitUpToDate(barrier);
+  world.pass(5);
+  const requests = [confirmed, unconfirmed, submit('GET', 'k')];
+  expect(requests.flatMap(({ outcomes }) => outcomes)).toEqual([]);
+  for (const { replica } of [leader, follower]) replica.retire(() => {});
+  leader.replica.awaitUpToDate(barrier);
+  world.pass(100);
+  expect(requests.map(({ outcomes }) => outcomes)).toEqual([[NOT_LEADER], [NOT_LEADER], [NOT_LEADER]]);
+  expect([barrier.passed.mock.calls.length, barrier.refused.mock.calls.length]).toEqual([0, 2]);
+});

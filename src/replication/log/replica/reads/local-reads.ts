@@ -115,6 +115,11 @@ export class LocalReads {
     this.#parts.barriers.register(reads, senders, nowMs);
   }
 
+  rejectBuffered(): void {
+    this.#senders = [];
+    for (const read of this.#buffered.splice(0)) read.refuse('not-leader');
+  }
+
   /** Returns the term with which a read that this node forwards to the leader confirms itself, if there is one. */
   getFollowedTerm(leader: NodeId): number | undefined {
     const { policy, host, failed } = this.#replica;

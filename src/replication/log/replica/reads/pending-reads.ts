@@ -110,6 +110,13 @@ export class PendingReads<Read> {
     for (const batch of ready) if (batch.index > index && batch.next === 0) this.#refuse(batch);
   }
 
+  /** Rejects all reads and barriers, because this replica will neither confirm nor apply anything more. */
+  refuseAll(): void {
+    for (const { reads, next, barrier } of this.#ready.splice(0))
+      this.#refuse({ reads: reads.slice(next), barrier });
+    for (const id of [...this.#waiting.keys()]) this.settle(id, -1);
+  }
+
   #refuse({ reads, barrier }: ReadBatch<Read>): void {
     for (const read of reads) this.#server.refuseRead(read);
     barrier?.refused();
