@@ -67,8 +67,8 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
   }
 
   /** Where operators appoint the primary, it never hands over by itself. */
-  override transferLeadership(to: NodeId, nowMs: number): boolean {
-    return this.appointment === undefined && super.transferLeadership(to, nowMs);
+  override transferLeadership(to: NodeId, nowMs: number, replaces = false): boolean {
+    return this.appointment === undefined && super.transferLeadership(to, nowMs, replaces);
   }
 
   appoint(member: NodeId, nowMs: number): boolean {

@@ -41,6 +41,8 @@ export class Election {
   readonly #votes = new Map<NodeId, boolean>();
   /** When a candidate with data last asked for a pre-vote with a log that is behind this one. */
   #neededAtMs = Number.NEGATIVE_INFINITY;
+  /** The term of the last campaign that a leader has asked for. */
+  #forcedTerm = 0;
   readonly #granted = (id: NodeId): boolean => this.#votes.get(id) === true;
   readonly #refused = (id: NodeId): boolean => this.#votes.get(id) === false;
 
@@ -108,6 +110,7 @@ export class Election {
   campaign(force: boolean): void {
     const state = this.#state;
     this.#roles.becomeCandidate();
+    if (force) this.#forcedTerm = state.term;
     this.#votes.clear();
     this.#votes.set(state.id, true);
     if (state.selfIsQuorum) {
@@ -124,6 +127,15 @@ export class Election {
         force,
       });
     }
+  }
+
+  /**
+   * Whether this node campaigns because its leader has asked it to. That leader must learn the new term only from the request for
+   * votes: if a hanging disk holds the request back, it then still leads, and can ask another member.
+   */
+  get isTakingOver(): boolean {
+    const { role, term, nowMs, electionDeadlineMs } = this.#state;
+    return role === 'candidate' && term === this.#forcedTerm && nowMs < electionDeadlineMs;
   }
 
   /** A leader that hands over asks this node to campaign at once. */

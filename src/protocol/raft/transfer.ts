@@ -48,17 +48,20 @@ export class RaftLeadershipTransfer {
 
   /**
    * Starts a transfer. Returns false if this node is not the leader, the target is not another voter that stays in the group, the
-   * target is unreachable, or another transfer is in progress.
+   * target is unreachable, or another transfer is in progress and `replaces` is false. The former target may still campaign, which is
+   * safe, because both ask for the same term.
    */
-  start(to: NodeId): boolean {
+  start(to: NodeId, replaces = false): boolean {
     const state = this.#state;
     if (state.role !== 'leader' || to === state.id || !state.mayLead(to)) return false;
-    if (this.#target !== undefined) return this.#target === to;
+    if (this.#target === to) return true;
+    if (this.#target !== undefined && !replaces) return false;
     const progress = state.progress.get(to);
     if (progress === undefined || progress.mode === 'snapshot' || !state.isActive(progress)) return false;
+    if (this.#target === undefined)
+      this.#appliesUntilMs = state.nowMs + APPLYING_SHARE * state.options.electionTimeoutMs;
     this.#target = to;
     this.#deadlineMs = state.nowMs + state.options.electionTimeoutMs;
-    this.#appliesUntilMs = state.nowMs + APPLYING_SHARE * state.options.electionTimeoutMs;
     this.#resendAtMs = Number.NEGATIVE_INFINITY;
     this.proceed();
     return true;

@@ -1,4 +1,5 @@
 /** Collects the facts about followers for `planTransfer`, carries out its plans at a limited rate, and remembers their reasons. */
+import { LIMITS } from '../../../base/limits.js';
 import type { TransferReason } from '../../../protocol/leader-transfer.js';
 import type { LogCore, NodeId } from '../../../protocol/log-core.js';
 import {
@@ -20,11 +21,19 @@ const CHECK_INTERVAL_MS = 2000;
 /** A handover that fails has blocked writes for an election timeout, so each failure adds to the pause, up to this many. */
 const MAX_COUNTED_ATTEMPTS = 4;
 
-/** A node that stops spends up to one election timeout on handovers, and closes its links soon afterwards. */
+/** A node that stops spends up to `computeStopHandOverMs` on handovers, and closes its links soon afterwards. */
 const STOP_ELECTION_TIMEOUTS = 2;
+
+/** A successor that hangs looks healthy for an election timeout, so a leader that stops divides its time among this many. */
+const STOP_ATTEMPTS = 3;
 
 /** A transfer takes up to one election timeout, and the successor's campaign up to another. */
 const OUTCOME_ELECTION_TIMEOUTS = 2;
+
+/** Returns how long a leader that stops waits for a successor. */
+export function computeStopHandOverMs(electionTimeoutMs: number): number {
+  return Math.min(electionTimeoutMs, LIMITS.stopHandOverMs);
+}
 
 interface BegunTransfer {
   readonly reason: TransferReason;
@@ -55,6 +64,8 @@ export class LeadershipTransfer {
   #attempts: { readonly term: number; readonly members: MemberId[]; readonly retryAtMs: number } | undefined;
   /** The members that `#transferAtOnce` has asked in a term, the latest one last. */
   #triedAtOnce: { readonly term: number; readonly members: readonly MemberId[] } | undefined;
+  /** When a leader that stops gives up its successor for the next one. */
+  #nextSuccessorMs: number | undefined;
   /** The leader that last asked this member to take over, and the time until which it may be stopping. */
   #predecessor: { readonly member: MemberId; readonly untilMs: number } | undefined;
   /** The latest transfer that has begun since this member started to lead. */
@@ -115,11 +126,20 @@ export class LeadershipTransfer {
     const { term } = core.status();
     const tried = this.#triedAtOnce?.term === term ? this.#triedAtOnce.members : [];
     const plan = this.#plan(leader, tried, nowMs);
-    const successor = plan?.successors.find((member) => core.transferLeadership(member, nowMs));
+    const replaces = plan?.reason === 'shutdown' && this.#isNextSuccessorDue(nowMs);
+    const successor = plan?.successors.find((member) => core.transferLeadership(member, nowMs, replaces));
     if (plan === undefined || successor === undefined) return;
     this.noteBegun(plan.reason, successor);
     this.#triedAtOnce = { term, members: [...tried.filter((member) => member !== successor), successor] };
     this.#replica.wake();
+  }
+
+  #isNextSuccessorDue(nowMs: number): boolean {
+    const dueMs = this.#nextSuccessorMs;
+    if (dueMs !== undefined && nowMs < dueMs) return false;
+    const { electionTimeoutMs } = this.#replica.host.timing;
+    this.#nextSuccessorMs = nowMs + computeStopHandOverMs(electionTimeoutMs) / STOP_ATTEMPTS;
+    return dueMs !== undefined;
   }
 
   /** Transfers even where operators appoint the primaries, because no request could be served otherwise. */
