@@ -125,6 +125,7 @@ async function openNode(
   try {
     checkNoRecovery(dependencies.env.disk, directory);
     await dependencies.beforeWriting?.();
+    const reserveAgain = diskSpaceMonitor.lendReserveToStart();
     const copied =
       dependencies.acceptsCopy === true ? takeCopy(dependencies.env, configuration.node) : undefined;
     if (copied !== undefined) {
@@ -267,6 +268,7 @@ async function openNode(
         logger: dependencies.logger,
         begins: async () => dependencies.beforeLoading?.(stored.nodes.length === 1),
       });
+    reserveAgain();
     mirror?.keepLog(log);
     mirror?.keepStore((copy) => host.copyTo(copy));
     node = new Node(

@@ -260,6 +260,43 @@ test('the journal of eventual buckets does not keep the log on a full disk', asy
   expect(node.status.counters().logBytes).toBeLessThan(value.length);
 });
 
+describe('a node whose disk fills for the second time', () => {
+  async function startOnFullDisk() {
+    const world = new NodeWorld('full twice', 1);
+    const [node] = await world.startAll();
+    const machine = world.machines[0]!;
+    await fill(world, [node!], [machine.disk]);
+    const measure = (name: string): number =>
+      machine.disk.image().files.find(({ path }) => path === `/data/${name}`)?.bytes.length ?? 0;
+    const restart = async (): Promise<Node> => {
+      world.crash(0, 'keep');
+      const again = await world.settled(world.start(0));
+      await world.until('it is ready', () => again.status.ready());
+      return again;
+    };
+    return { world, machine, measure, restart };
+  }
+
+  test('starts in the space of its reserve when the small one is used up, and reserves what is left', async () => {
+    const { machine, measure, restart } = await startOnFullDisk();
+    machine.disk.view(machine.process!).remove('/data/reserve-small');
+    machine.disk.freeBytes = 0;
+    await restart();
+    expect(measure('reserve')).toBeGreaterThan(LIMITS.diskReserveBytes / 2);
+  });
+
+  test('has whole reserves again, although the first time has used a part of them', async () => {
+    const { world, machine, measure, restart } = await startOnFullDisk();
+    const names = ['reserve', 'reserve-small'];
+    const sizes = names.map(measure);
+    for (const name of names) machine.disk.view(machine.process!).replace(`/data/${name}`, Buffer.alloc(0));
+    machine.disk.freeBytes = LITTLE_BYTES;
+    await restart();
+    await world.pass(3000);
+    expect(names.map(measure)).toEqual(sizes);
+  });
+});
+
 describe('a node with an empty directory', () => {
   test('joins although its disk has filled up since its start', async () => {
     const world = new NodeWorld('full while joining', 2, { keys: 'spread' });

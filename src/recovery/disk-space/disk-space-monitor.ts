@@ -5,7 +5,7 @@
  * that writes back data from memory and lets the log shrink. In case other processes fill the disk in the meantime, there are two
  * reserve files. One is removed when any write is rejected, and must be recreated before the disk counts as having space again.
  * This proves that there is space even under a quota, which the system does not report. The other one provides space for the
- * small files that a node must replace to continue, which hardly grow.
+ * small files that a node must replace to continue, which hardly grow. A start borrows the first one in advance.
  *
  * Free pages of the store count as free space, so deleting keys ends a full disk. They only stand in for what the store would grow by: the
  * log, redo files and spools need space of the file system. While that is short, frequent checkpoints keep these small.
@@ -128,6 +128,18 @@ export class DiskSpaceMonitor {
     this.#smallReserve.makeOrThrow(LIMITS.smallDiskReserveBytes);
   }
 
+  /**
+   * Frees the reserve for a start, and returns the function that reserves what is left of it. Nothing would free it for a store that
+   * waits during its recovery, and a node that does not serve cannot delete keys.
+   */
+  lendReserveToStart(): () => void {
+    const { sizeBytes } = this.#reserve;
+    this.#reserve.release();
+    return () => {
+      if (sizeBytes > 0 && this.#rejection === undefined) this.#reserve.makeNow(sizeBytes);
+    };
+  }
+
   /** Sets the node whose data fills the disk. */
   serve(user: DiskSpaceUser): void {
     this.#user = user;
@@ -241,7 +253,7 @@ export class DiskSpaceMonitor {
     this.#smallReserve.make(LIMITS.smallDiskReserveBytes, () => {});
     const isLow = freeBytes < lowBytes;
     if (this.#reserve.exists) this.#rejection = undefined;
-    else if (isLow || this.#rejection !== undefined) {
+    if (isLow || this.#rejection !== undefined || this.#reserve.exists) {
       const sizeBytes = Math.floor(Math.min(LIMITS.diskReserveBytes, totalBytes / 32));
       this.#reserve.make(sizeBytes, (error) => {
         if (error !== undefined) this.#refused(error);

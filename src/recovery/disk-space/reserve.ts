@@ -4,25 +4,30 @@ import type { Disk } from '../../env/env.js';
 export class Reserve {
   readonly #disk: Disk;
   readonly #path: string;
-  #exists: boolean;
+  /** It is undefined while the file does not exist. */
+  #sizeBytes: number | undefined;
   #isBeingMade = false;
 
   constructor(disk: Disk, path: string) {
     this.#disk = disk;
     this.#path = path;
-    this.#exists = disk.exists(path);
+    this.#sizeBytes = disk.exists(path) ? measureFile(disk, path) : undefined;
   }
 
   get exists(): boolean {
-    return this.#exists;
+    return this.#sizeBytes !== undefined;
+  }
+
+  get sizeBytes(): number {
+    return this.#sizeBytes ?? 0;
   }
 
   /** Removes the file. Returns false when it did not exist. */
   release(): boolean {
-    if (!this.#exists) return false;
+    if (!this.exists) return false;
     try {
       this.#disk.remove(this.#path);
-      this.#exists = false;
+      this.#sizeBytes = undefined;
       return true;
     } catch {
       // The file cannot be removed, so the problem is not a lack of space.
@@ -30,19 +35,21 @@ export class Reserve {
     }
   }
 
+  /** Also replaces a smaller file, which would otherwise shrink with each use until it is gone. */
   make(sizeBytes: number, made: (error: Error | undefined) => void): void {
-    if (this.#exists || this.#isBeingMade) return;
+    if (this.sizeBytes >= sizeBytes || this.#isBeingMade) return;
     this.#isBeingMade = true;
     this.#disk.replaceInBackground(this.#path, incompressible(sizeBytes), (error) => {
       this.#isBeingMade = false;
-      this.#exists = error === undefined;
+      if (error === undefined) this.#sizeBytes = sizeBytes;
       made(error);
     });
   }
 
   makeOrThrow(sizeBytes: number): void {
-    if (!this.#exists) this.#disk.replace(this.#path, incompressible(sizeBytes));
-    this.#exists = true;
+    if (this.exists) return;
+    this.#disk.replace(this.#path, incompressible(sizeBytes));
+    this.#sizeBytes = sizeBytes;
   }
 
   /**
@@ -50,7 +57,7 @@ export class Reserve {
    * was removed may have used some of the space.
    */
   makeNow(sizeBytes: number): void {
-    for (let leftBytes = sizeBytes; !this.#exists && leftBytes >= sizeBytes / 8; leftBytes *= 3 / 4) {
+    for (let leftBytes = sizeBytes; !this.exists && leftBytes >= sizeBytes / 8; leftBytes *= 3 / 4) {
       try {
         this.#writeUnsynced(Math.floor(leftBytes));
       } catch {
@@ -64,11 +71,25 @@ export class Reserve {
     const file = this.#disk.open(this.#path, { create: true });
     try {
       file.writeAt(0, incompressible(sizeBytes));
-      this.#exists = true;
+      this.#sizeBytes = sizeBytes;
     } finally {
       file.close();
-      if (!this.#exists) this.#disk.remove(this.#path);
+      if (!this.exists) this.#disk.remove(this.#path);
     }
+  }
+}
+
+/** A file that cannot be opened counts as empty, and is replaced. */
+function measureFile(disk: Disk, path: string): number {
+  try {
+    const file = disk.open(path, { create: false });
+    try {
+      return file.sizeBytes();
+    } finally {
+      file.close();
+    }
+  } catch {
+    return 0;
   }
 }
 

@@ -1,5 +1,5 @@
 /** A node whose disk is full leaves writes to the others and keeps serving; it catches up once there is free space. */
-import { readdirSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
@@ -135,6 +135,29 @@ async function leaveRedo(directory: string, values: number): Promise<void> {
   await commit(store, { notes: new Map([[REDO_FILES_NOTE, note]]) });
   await store.close();
 }
+
+test('a node that is killed during a checkpoint on a full disk completes it in the space of its reserve', async () => {
+  const disk = await makeSmallDisk(DISK_MEGABYTES);
+  try {
+    const directory = join(disk.directory, 'data');
+    await withFleet({ nodes: 1, dataDirectories: { n1: directory } }, async (fleet) => {
+      await fleet.kill('n1');
+      // A node makes this file when its disk fills for the first time.
+      writeFileSync(join(directory, 'reserve'), Buffer.alloc((DISK_MEGABYTES * 2 ** 20) / 32));
+      await leaveRedo(join(directory, 'store'), 2);
+      disk.fill();
+      const process = fleet.startNode('n1', { wrapper: disk.wrapper });
+      await waitFor(
+        'the start',
+        TIMEOUT_MS,
+        () => /node serves|starts as soon/.test(process.stderr) || undefined,
+      );
+      expect(process.stderr).not.toContain('starts as soon');
+    });
+  } finally {
+    await disk.remove();
+  }
+});
 
 describe('with a limit on the size of files', () => {
   let fleet: Fleet;
