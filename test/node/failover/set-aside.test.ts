@@ -107,6 +107,15 @@ describe('the last node is away for longer than the logs reach, and the stores o
     ['a shard of two', 2, PAIR],
   ];
 
+  test('its keys are set aside if their slot has several parts', async () => {
+    onTestFinished(changeLimits({ maxFrameBytes: 4096 }));
+    const cluster = await startCluster(3, {});
+    await cluster.write(0, 'intact'.repeat(100));
+    await cluster.world.pass(2500);
+    await damageOthers(cluster);
+    expect(await cluster.readAside(2, 'intact')).toEqual(SORTED_KEYS);
+  });
+
   test.each(variants(clusters))(
     'in %s its keys are set aside, and outlive a power loss and its data',
     async (_, count, options) => {
