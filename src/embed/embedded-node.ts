@@ -9,7 +9,7 @@
  * - every call settles, with an answer or with an error, even when the thread dies. A write that was sent and not answered ends
  *   with OUTCOME_UNKNOWN;
  * - a node that has ended accepts no call, has no thread and holds no lock on its directory;
- * - `close` terminates a thread that does not end in time. Only a thread that dies during a commit can never be joined.
+ * - `close` terminates a thread that does not end in time. Only a thread whose heap runs out during a commit can never be joined.
  */
 
 import type { Socket } from 'node:net';
@@ -51,12 +51,12 @@ import {
   type ResponseVisitor,
   readResponses,
   toPacket,
-  type WorkerFailure,
 } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
 import { startNodeWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';
 import { toThreadSocket } from './thread-socket.js';
+import { toQuoinError } from './worker-failure.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';
 
 /** A node that is told to stop hands leadership over and closes its files, which takes far less time than this. */
@@ -100,9 +100,6 @@ interface PendingCall {
   readonly sizeBytes: number;
   sent: boolean;
 }
-
-const toQuoinError = ({ code, message, remedy }: WorkerFailure): QuoinError =>
-  new QuoinError(code, message, { remedy });
 
 export class EmbeddedNode implements Store {
   readonly id: string;

@@ -26,11 +26,12 @@ import { CallHost } from './call-host.js';
 import { Mailbox } from './mailbox/mailbox.js';
 import { MailboxListener } from './mailbox/mailbox-listener.js';
 import { NodeMailbox } from './mailbox/node-mailbox.js';
-import { listTransferables, type WorkerFailure } from './packet.js';
+import { listTransferables } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
 import { isRemoval, prepareRejoin } from './rejoin.js';
 import { toThreadSocket } from './thread-socket.js';
 import { explainNotLeft, explainNotReady } from './wait-reasons.js';
+import { toFailure } from './worker-failure.js';
 import { workerLogger } from './worker-logger.js';
 
 const POLL_MS = 20;
@@ -50,11 +51,6 @@ const UNDECIDED: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 export type Post = (message: FromWorker, transfer?: readonly ArrayBuffer[]) => void;
-
-function toFailure(error: unknown): WorkerFailure {
-  if (error instanceof QuoinError) return { code: error.code, message: error.message, remedy: error.remedy };
-  return { code: 'INTERNAL', message: error instanceof Error ? error.message : String(error) };
-}
 
 export class NodeRunner {
   readonly #post: Post;
@@ -142,6 +138,10 @@ export class NodeRunner {
   receive(message: ToWorker): void {
     this.#mailbox?.noteReceived();
     this.#handle(message);
+  }
+
+  fail(cause: Error): void {
+    this.#node?.fail(cause);
   }
 
   #handle(message: ToWorker): void {

@@ -106,6 +106,8 @@ export interface WorkerFailure {
   readonly code: ErrorCode;
   readonly message: string;
   readonly remedy?: string | undefined;
+  /** The name of the system's error behind the failure, such as `EMFILE`, or `TAKEOVER`. */
+  readonly causeCode?: string | undefined;
 }
 
 export interface Packet {

@@ -1,10 +1,10 @@
 /** The thread of an embedded node, so that a busy loop in the application delays no heartbeat. */
 import { parentPort } from 'node:worker_threads';
-import { invariant } from '../base/errors.js';
+import { asError, invariant } from '../base/errors.js';
 import { isBunOrDeno } from '../base/runtime.js';
 import { FileThreads } from '../env/real/background/file-threads.js';
 import { createPeerLookup } from '../env/real/background/peer-lookup.js';
-import { parkThread } from '../env/real/exit-guard.js';
+import { isLoopHeld, parkThread } from '../env/real/exit-guard.js';
 import { NodeRunner } from './node-runner.js';
 import type { ToWorker, WorkerStart } from './protocol.js';
 
@@ -46,3 +46,7 @@ function receive(message: WorkerStart | ToWorker | Int32Array | null): void {
 }
 
 port.on('message', receive);
+// The thread first ends its commit, and its node must acknowledge nothing meanwhile.
+process.on('uncaughtExceptionMonitor', (error) => {
+  if (isLoopHeld()) runner?.fail(asError(error));
+});

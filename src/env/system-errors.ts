@@ -65,7 +65,13 @@ const SYSTEM_ERRORS: readonly SystemError[] = [
   { name: 'ENOTDIR', numbers: [20], code: 'DISK_FAILED', reason: 'a part of the path is not a directory' },
   { name: 'EISDIR', numbers: [21], code: 'DISK_FAILED', reason: 'it is a directory' },
   { name: 'EEXIST', numbers: [17], code: 'DISK_FAILED', reason: 'it exists already and is something else' },
-  { name: 'EMFILE', numbers: [24], code: 'DISK_FAILED', reason: 'too many open files' },
+  {
+    name: 'EMFILE',
+    numbers: [24],
+    code: 'DISK_FAILED',
+    reason: 'too many open files',
+    text: /too many open files|\bE[MN]FILE\b/i,
+  },
   { name: 'ENFILE', numbers: [23], code: 'DISK_FAILED', reason: 'too many open files' },
 ];
 
@@ -84,6 +90,17 @@ export function findSystemError(error: unknown): SystemError | undefined {
 /** The entry for the message of a library that passes on neither name nor number. */
 export function findSystemErrorByText(message: string): SystemError | undefined {
   return SYSTEM_ERRORS.find(({ text }) => text?.test(message));
+}
+
+/**
+ * The entry for an error or the nearest of its causes. Only the last cause is read as text, and only if it is a foreign one: RocksDB, and
+ * Node.js for a thread that cannot start, pass on nothing else.
+ */
+export function findRootSystemError(error: unknown): SystemError | undefined {
+  if (!(error instanceof Error)) return undefined;
+  const found = findSystemError(error);
+  if (found !== undefined || error.cause !== undefined) return found ?? findRootSystemError(error.cause);
+  return error instanceof QuoinError ? undefined : findSystemErrorByText(error.message);
 }
 
 /**

@@ -42,6 +42,11 @@ export class Node implements NodeServer {
     return requestRemoval(this.#lifecycle, signal);
   }
 
+  /** See `NodeLifecycle.fail`. */
+  fail(cause: Error): void {
+    this.#lifecycle.fail(cause);
+  }
+
   stop(): Promise<void> {
     return this.#lifecycle.stop();
   }

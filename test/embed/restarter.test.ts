@@ -3,17 +3,21 @@ import { EventEmitter } from 'node:events';
 import { cpSync, existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { type ErrorCode, QuoinError } from '../../src/base/errors.js';
+import { QuoinError } from '../../src/base/errors.js';
 import { defaultConfiguration } from '../../src/config/index.js';
 import { EmbeddedNode } from '../../src/embed/embedded-node.js';
 import { Restarter } from '../../src/embed/restart/restarter.js';
 import { referenceNode } from '../../src/embed/shared-nodes.js';
-import { type HeldLockFile, readLockIdentity } from '../../src/env/real/locking/held-lock.js';
+import { toFailure } from '../../src/embed/worker-failure.js';
+import { diskError } from '../../src/env/real/disk-errors.js';
+import { findLockLoss, type HeldLockFile, readLockIdentity } from '../../src/env/real/locking/held-lock.js';
 import { pass, useVirtualTime } from '../support/fakes/virtual-time.js';
 import { createTestDirectory } from '../support/test-directory.js';
 
-const NO_DESCRIPTORS = ['DISK_FAILED', 'cannot open log: too many open files (EMFILE)'] as const;
-const MOVED = ['DIRECTORY_LOST', 'data was removed or renamed while it was open'] as const;
+const failWith = (code: string, path = 'log'): QuoinError =>
+  diskError(Object.assign(new Error(code), { code }), 'open', path);
+const NO_DESCRIPTORS = failWith('EMFILE');
+const MOVED = new QuoinError('DIRECTORY_LOST', 'data was removed or renamed while it was open');
 const MINUTE_MS = 60_000;
 
 async function openStore() {
@@ -54,8 +58,8 @@ async function openStore() {
     onTestFinished(close);
     return { restarter, close };
   };
-  const fail = async (code: ErrorCode, message: string): Promise<void> => {
-    end({ kind: 'failed', error: { code, message } });
+  const fail = async (error: Error): Promise<void> => {
+    end({ kind: 'failed', error: toFailure(error) });
     await pass(1);
   };
   return { ...(await addHandle()), directory, write, start, lock, fail, addHandle };
@@ -64,9 +68,9 @@ async function openStore() {
 test('a node that lacked descriptors starts again with growing pauses, once for all its handles', async () => {
   const { restarter, start, fail, addHandle } = await openStore();
   const second = await addHandle();
-  await fail(...NO_DESCRIPTORS);
+  await fail(NO_DESCRIPTORS);
   await start.withImplementation(
-    () => Promise.reject(new QuoinError(...NO_DESCRIPTORS)),
+    () => Promise.reject(NO_DESCRIPTORS),
     () => pass(MINUTE_MS),
   );
   expect(start.mock.calls.length).toBeLessThan(40);
@@ -79,7 +83,7 @@ test('a node that lacked descriptors starts again with growing pauses, once for 
 test('a moved directory is neither created again nor confused with its copy, and serves when it is back', async () => {
   const { restarter, directory, lock, fail } = await openStore();
   renameSync(directory, `${directory}.old`);
-  await fail(...MOVED);
+  await fail(MOVED);
   await pass(MINUTE_MS);
   expect(existsSync(directory)).toBe(false);
   cpSync(`${directory}.old`, directory, { recursive: true });
@@ -92,15 +96,40 @@ test('a moved directory is neither created again nor confused with its copy, and
 });
 
 test.each([
-  ['LOG_DAMAGED', 'a checksum differs'],
-  ['SYNC_FAILED', 'cannot make the log durable'],
-  ['DISK_FAILED', 'the device reports an input/output error (EIO)'],
-  ['DIRECTORY_LOST', 'data was taken over by the process with id 7 while it was open'],
-] as const)('no node starts after %s: %s', async (code, message) => {
+  ['damage', new QuoinError('LOG_DAMAGED', 'a checksum differs')],
+  ['a failed sync', new QuoinError('SYNC_FAILED', 'cannot make the log durable')],
+  ['an error of the device', failWith('EIO')],
+  ['an error of the device at a path that reads like a passing one', failWith('EIO', '/tests/EMFILE/log')],
+])('no node starts after %s', async (_, error) => {
   const { start, fail } = await openStore();
-  await fail(code, message);
+  await fail(error);
   await pass(MINUTE_MS);
   expect(start).toHaveBeenCalledOnce();
+});
+
+test('no node starts after a takeover, although the successor has left', async () => {
+  const { directory, start, lock, write, fail } = await openStore();
+  const held = lock();
+  write('LOCK', `${process.pid + 1}\n`);
+  const loss = findLockLoss(held)!;
+  rmSync(join(directory, 'LOCK'));
+  await fail(loss);
+  await pass(MINUTE_MS);
+  expect(start).toHaveBeenCalledOnce();
+});
+
+test.each([
+  ['a missing permission', failWith('EACCES')],
+  [
+    'a sync that lacked a descriptor',
+    new QuoinError('SYNC_FAILED', 'cannot sync', { cause: NO_DESCRIPTORS }),
+  ],
+  ['a thread that lacked descriptors', new Error('Worker initialization failure: EMFILE')],
+])('a node starts again after %s', async (_, error) => {
+  const { start, fail } = await openStore();
+  await fail(error);
+  await pass(MINUTE_MS);
+  expect(start).toHaveBeenCalledTimes(2);
 });
 
 test.each<[string, (store: Awaited<ReturnType<typeof openStore>>) => unknown]>([
@@ -119,7 +148,7 @@ test.each<[string, (store: Awaited<ReturnType<typeof openStore>>) => unknown]>([
   ],
 ])('no node starts once %s', async (_, change) => {
   const store = await openStore();
-  await store.fail(...MOVED);
+  await store.fail(MOVED);
   await change(store);
   await pass(MINUTE_MS);
   expect([store.start.mock.calls.length, store.restarter.outage?.code]).toEqual([1, 'DIRECTORY_LOST']);

@@ -58,6 +58,7 @@ test.each([
   ['worker', 'exit', 7],
   ['worker', 'throw', 1],
   ['worker', 'terminate', 0],
+  ['worker', 'crash', 0],
   ['main', 'throw', 'SIGABRT'],
 ])('a process ends during a commit of its %s thread, by %s', async (thread, ending, outcome) => {
   const directory = temporaryDirectory();
@@ -70,5 +71,5 @@ test.each([
   });
   removeDirectory(directory);
   expect(status ?? signal).toBe(outcome);
-  expect(stderr.includes('Error: a defect')).toBe(ending === 'throw');
+  expect(stderr.includes('Error: a defect')).toBe(ending === 'throw' || ending === 'crash');
 });

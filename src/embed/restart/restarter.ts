@@ -14,6 +14,7 @@ import { sleepOn } from '../../client/signals.js';
 import type { StartTimer } from '../../client/timers.js';
 import { type HeldLockFile, isTakeover } from '../../env/real/locking/held-lock.js';
 import { probeDescriptors } from '../../env/real/open-files.js';
+import { findRootSystemError } from '../../env/system-errors.js';
 import type { OpenedStore, StoreBackend } from '../directory-store.js';
 import type { EmbeddedNode } from '../embedded-node.js';
 import { hasSharedNode, type NodeReference } from '../shared-nodes.js';
@@ -43,12 +44,12 @@ export interface RestarterOptions {
   reopen(start: StartUnderLock, signal: AbortSignal): Promise<NodeReference | OpenedStore>;
 }
 
-/** Only the code and the message of an error leave the node's thread. */
 function isRestartable(error: Error): boolean {
-  if (/too many open files|\bE[MN]FILE\b/i.test(error.message)) return true;
+  const causeCode = findRootSystemError(error)?.name ?? '';
+  if (causeCode === 'EMFILE' || causeCode === 'ENFILE') return true;
   if (!(error instanceof QuoinError)) return false;
   if (error.code === 'DIRECTORY_LOST') return !isTakeover(error);
-  if (error.code === 'DISK_FAILED') return /\((EACCES|EPERM|EROFS|ENOENT)\)/.test(error.message);
+  if (error.code === 'DISK_FAILED') return ['EACCES', 'EPERM', 'EROFS', 'ENOENT'].includes(causeCode);
   return ['DISK_FULL', 'ADDRESS_IN_USE', 'DIRECTORY_IN_USE', 'SHUTTING_DOWN'].includes(error.code);
 }
 

@@ -3,7 +3,8 @@
  * thread when it exits, so `process.exit()` and an uncaught exception would otherwise hang forever.
  *
  * An exiting thread waits until its workers have finished such work. Its own work cannot finish, so it aborts the process.
- * A worker that is terminated during such work would never end either, so `terminate` waits in the same way.
+ * A worker that is terminated during such work would never end either, so `terminate` waits in the same way, and a worker's
+ * uncaught exception is thrown again once the work is done.
  *
  * Node.js also aborts if it terminates a thread inside its HTTP parser. So a worker that serves HTTP is parked before the exit.
  */
@@ -35,6 +36,8 @@ const ofWorkers = new Set<Int32Array>();
 const workersToPark = new Set<Worker>();
 let isWatching = false;
 let uncaught: unknown;
+/** The first uncaught exception of this worker during its work. */
+let deferred: { readonly error: unknown } | undefined;
 
 /** Returns whether an exit would interrupt the work of `holdLoop`. */
 export function isLoopHeld(): boolean {
@@ -120,6 +123,11 @@ export function parkThread(parked: Int32Array): void {
   Atomics.wait(parked, 0, 1, MAX_WAIT_MS);
 }
 
+function deferUncaught(error: unknown): void {
+  deferred ??= { error };
+  Atomics.store(own, IS_EXITING, 1);
+}
+
 /** See `Clock.holdLoop`. */
 export async function holdLoop(work: (isExiting: () => boolean) => Promise<unknown>): Promise<void> {
   watchExit();
@@ -127,11 +135,20 @@ export async function holdLoop(work: (isExiting: () => boolean) => Promise<unkno
   // The hold is counted first, so that either the parent sees it or this thread sees the exit.
   Atomics.add(own, HOLDS, 1);
   const mayBegin = !isExiting();
+  // An application handles the exceptions of its own threads.
+  if (own === inherited) process.on('uncaughtException', deferUncaught);
   try {
     if (mayBegin) await work(isExiting);
   } finally {
+    process.off('uncaughtException', deferUncaught);
     Atomics.sub(own, HOLDS, 1);
     Atomics.notify(own, HOLDS);
+    if (deferred !== undefined && !isLoopHeld()) {
+      const { error } = deferred;
+      process.nextTick(() => {
+        throw error;
+      });
+    }
   }
   // The thread is about to be terminated, and must not take the work for done.
   if (!mayBegin) await new Promise(() => {});

@@ -1,4 +1,4 @@
-/** Ends its process in the middle of a throttled commit: `node exiting-writer DIRECTORY main|worker exit|throw|terminate`. */
+/** Ends its process in the middle of a throttled commit: `node exiting-writer DIRECTORY main|worker exit|throw|terminate|crash`. */
 import { isMainThread, parentPort } from 'node:worker_threads';
 import type { DiskWrite } from '../../../src/engine/types.js';
 import { GuardedWorker } from '../../../src/env/real/exit-guard.js';
@@ -14,12 +14,13 @@ function end(): void {
 }
 
 function* generateWrites(): Generator<DiskWrite> {
-  setImmediate(() => (isMainThread ? end() : parentPort?.postMessage('writing')));
+  setImmediate(() => (isMainThread || ending === 'crash' ? end() : parentPort?.postMessage('writing')));
   for (let i = 0; i < WRITES; i++) yield writeOf(`key ${i}`, 'value');
 }
 
 if (isMainThread && thread === 'worker') {
-  const worker = new GuardedWorker(new URL(import.meta.url), { argv: [directory] });
+  const worker = new GuardedWorker(new URL(import.meta.url), { argv: [directory, 'worker', ending] });
+  if (ending === 'crash') worker.once('error', (error) => console.error(error));
   worker.once('message', ending === 'terminate' ? () => void worker.terminate() : end);
 } else {
   const store = openLmdb(directory);

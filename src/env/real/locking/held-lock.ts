@@ -10,6 +10,7 @@
 import { closeSync, ftruncateSync, futimesSync, openSync, statSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { QuoinError } from '../../../base/errors.js';
+import { systemCode } from '../disk-errors.js';
 import { probeDescriptors } from '../open-files.js';
 import { retryWhileBusy } from '../platform/busy-files.js';
 import { findLiveHolder, isMissingPath, LOCK_FILE, readLock } from './lock-file.js';
@@ -17,6 +18,9 @@ import { findLiveHolder, isMissingPath, LOCK_FILE, readLock } from './lock-file.
 export const RENEWAL_INTERVAL_MS = 250;
 /** Node.js aborts if a new thread finds no descriptors, and the log needs some too. */
 const MIN_FREE_DESCRIPTORS = 32;
+
+/** The code of the cause of a loss in which others have written to the directory itself. */
+export const TAKEOVER = 'TAKEOVER';
 
 /** What a path led to at one time. */
 export interface LockIdentity {
@@ -44,41 +48,41 @@ export function readLockIdentity(directory: string): LockIdentity {
   return { directory, directoryInode, device: dev, inode: ino, text: readLock(path)?.text ?? '' };
 }
 
-function describeChange({
+/** Returns DIRECTORY_LOST if the path now leads to another lock file, or to none. */
+export function findLockLoss({
   directory,
   directoryInode,
   device,
   inode,
   text,
-}: LockIdentity): string | undefined {
+}: LockIdentity): QuoinError | undefined {
+  const toLoss = (change: string, options?: ErrorOptions): QuoinError =>
+    new QuoinError('DIRECTORY_LOST', `${directory} ${change} while it was open`, options);
+  const toTakeover = (change: string): QuoinError =>
+    toLoss(change, { cause: Object.assign(new Error(TAKEOVER), { code: TAKEOVER }) });
   let missing = 'was removed or renamed';
   try {
-    if (statSync(directory, { bigint: true }).ino !== directoryInode) return 'was replaced';
+    if (statSync(directory, { bigint: true }).ino !== directoryInode) return toLoss('was replaced');
     missing = `was emptied, or its file ${LOCK_FILE} was removed,`;
     const path = `${directory}/${LOCK_FILE}`;
     const { dev, ino } = statSync(path, { bigint: true });
     const found = readLock(path);
-    if (found === undefined) return missing;
+    if (found === undefined) return toLoss(missing);
     if (dev === device && ino === inode && found.text === text) return undefined;
-    if (found.text === text) return 'was overwritten by a copy';
+    if (found.text === text) return toTakeover('was overwritten by a copy');
     const holder = findLiveHolder(found);
-    return `was taken over by ${holder === undefined ? 'another process' : `the process with id ${holder}`}`;
+    return toTakeover(
+      `was taken over by ${holder === undefined ? 'another process' : `the process with id ${holder}`}`,
+    );
   } catch (error) {
     // Any other error is a fault of the disk, which the next write reports.
-    return isMissingPath(error) ? missing : undefined;
+    return isMissingPath(error) ? toLoss(missing) : undefined;
   }
 }
 
-/** Returns DIRECTORY_LOST if the path now leads to another lock file, or to none. */
-export function findLockLoss(identity: LockIdentity): QuoinError | undefined {
-  const change = describeChange(identity);
-  if (change === undefined) return undefined;
-  return new QuoinError('DIRECTORY_LOST', `${identity.directory} ${change} while it was open`);
-}
-
 /** Returns whether an error of `findLockLoss` says that others have written to the directory itself. */
-export function isTakeover({ message }: QuoinError): boolean {
-  return / was (taken over|overwritten) by [\w ]+$/.test(message);
+export function isTakeover({ cause }: Error): boolean {
+  return systemCode(cause) === TAKEOVER;
 }
 
 export function renewLock({ descriptor, modifiedSeconds, text }: HeldLockFile): void {
