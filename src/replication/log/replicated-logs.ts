@@ -241,11 +241,15 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
    * Returns the reason to report while the group still has to admit this node. There is none while a departing member still
    * serves in its stead.
    */
-  #vacancy({ nodes }: ClusterMap, { departing = [] }: GroupDescription): string | undefined {
-    const { self, peers } = this.#host;
-    const isMissed =
-      nodes.some(({ id, forgot }) => id === self && forgot === true) ||
-      departing.some((node) => !peers.connected(node));
+  #vacancy({ nodes }: ClusterMap, { id, departing = [] }: GroupDescription): string | undefined {
+    const { self, peers, known } = this.#host;
+    const own = nodes.find((node) => node.id === self);
+    // Only the groups that have grown by this node's arrival count: more `cluster.replicas` must not make all nodes unready at once.
+    const hasGrown =
+      own?.joined === true &&
+      departing.length === 0 &&
+      known.first.groups.some((group) => group.id === id && getVoters(group).includes(self));
+    const isMissed = own?.forgot === true || hasGrown || departing.some((node) => !peers.connected(node));
     return isMissed ? 'waits to become a member' : undefined;
   }
 

@@ -16,7 +16,7 @@ import { computeSlot, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots
 import { TimeBudget } from '../../base/time-budget.js';
 import { hasWideOrdinals } from '../../cluster/cluster-size.js';
 import type { KnownMap } from '../../cluster/known-map.js';
-import { type ClusterMap, getOrdinals } from '../../cluster/map.js';
+import { type ClusterMap, getGroupSize, getOrdinals } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
 import { awaitedNodes } from '../../cluster/replica-changes.js';
 import type { CommandDefinition } from '../../commands/definition.js';
@@ -97,7 +97,7 @@ export interface EventualBucketsOptions {
   readonly self: NodeId;
   readonly known: Pick<
     KnownMap,
-    'epoch' | 'latestEpoch' | 'blocked' | 'hasUnstoredDrop' | 'getUnstoredFlush'
+    'epoch' | 'first' | 'latestEpoch' | 'blocked' | 'hasUnstoredDrop' | 'getUnstoredFlush'
   >;
   readonly peers: PeerHub;
   readonly driver: Driver;
@@ -407,7 +407,18 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const isMissed =
       map?.replicas?.slots.some(({ before }) => before.some((node) => !membership.reachable(node))) ===
         true && awaitedNodes(map).has(self);
-    return isMissed ? [waiting] : [];
+    return isMissed || this.#isGrowing ? [waiting] : [];
+  }
+
+  /** Whether this node's arrival has added a replica, and requests still depend on the fewer former ones. */
+  get #isGrowing(): boolean {
+    const map = this.#map;
+    if (map?.replicas === undefined) return false;
+    const { slots, begun: usual } = map.replicas;
+    return slots.some(
+      ({ before, begun = usual }) =>
+        before.length < getGroupSize(map.groups) && begun <= this.#options.known.first.epoch,
+    );
   }
 
   /** The highest version that is stored here. */
