@@ -7,6 +7,7 @@ export const SLIP_NAMES = [
   'foreign-directory',
   'edited-file',
   'restore',
+  'first-disk',
 ] as const;
 
 export type SlipName = (typeof SLIP_NAMES)[number];

@@ -11,6 +11,7 @@ import { registerTwin } from '../twin.js';
 import type { SlipChoice, SlipName } from './choice.js';
 import { forgetVolumes, mountForeignDirectory, swapDirectories } from './directories.js';
 import { editFile } from './edited-files.js';
+import { growFromOneNode, loseFirstDisk } from './growth.js';
 import { Operator } from './operator.js';
 import { restoreUnderLoad } from './restore.js';
 import { drawSlipSetup, type SlipSetup } from './setup.js';
@@ -24,6 +25,7 @@ const SLIPS: Readonly<Record<SlipName, (operator: Operator) => Promise<WrittenKe
   'foreign-directory': mountForeignDirectory,
   'edited-file': editFile,
   restore: restoreUnderLoad,
+  'first-disk': loseFirstDisk,
 };
 
 function describeSetup({ slip, nodes, swarm, buckets, shards }: SlipSetup): RunResult['swarm'] {
@@ -48,7 +50,7 @@ export async function runSlip(seed: string, choice: SlipChoice): Promise<RunResu
   const operator = new Operator(world, witness);
   const undoPatches = undoAll([changeLimits({ ...COMMON_LIMITS, ...setup.swarm.limits }), registerTwin()]);
   try {
-    await world.startAll();
+    await (setup.grows ? growFromOneNode(world, () => witness.fill()) : world.startAll());
     await witness.fill();
     witness.start();
     await world.pass(world.random.between(100, 1500));

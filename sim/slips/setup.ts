@@ -21,6 +21,8 @@ const LARGE_LAYOUTS = [[3, 2], [3, 2], [2, 2, 1], [5]];
 export interface SlipSetup {
   readonly slip: SlipName;
   readonly nodes: number;
+  /** Whether the cluster begins as one node, which a sharded store cannot. */
+  readonly grows: boolean;
   readonly swarm: Swarm;
   /** `default` as shipped, unless shards wait for a replica, and one bucket with keys in every group. */
   readonly buckets: readonly BucketSpecification[];
@@ -86,7 +88,12 @@ export function drawSlipSetup(seed: string, choice: SlipChoice): SlipSetup {
     clientTimeoutMs: 2000,
     applicationTimeoutMs: 10_000,
   });
-  return { slip, nodes, swarm, shards, buckets: drawBuckets(topology, shards, random.fork('buckets')) };
+  const grows = slip === 'first-disk' && topology !== 'static';
+  // A single node cannot have three replicas, so there the counts of an eventual bucket follow the cluster's size.
+  const buckets = drawBuckets(topology, shards, random.fork('buckets')).map((bucket) =>
+    grows && bucket.quorum?.n !== undefined ? { ...bucket, quorum: {} } : bucket,
+  );
+  return { slip, nodes, grows, swarm, shards, buckets };
 }
 
 /** Returns the configuration of the node on a machine. */
@@ -98,7 +105,11 @@ export function configureNode(
   return {
     ...usual,
     node: { ...usual.node, id: findListedId(shards, machine) ?? usual.node.id },
-    cluster: { ...usual.cluster, founding: 'all', ...(shards.length > 0 && { shards }) },
+    cluster: {
+      ...usual.cluster,
+      founding: defaultConfiguration().cluster.founding,
+      ...(shards.length > 0 && { shards }),
+    },
     quorum: defaultConfiguration().quorum,
     buckets,
   };

@@ -7,6 +7,7 @@
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { expectText } from '../client.js';
+import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
 import type { SlipWorld } from './world.js';
 
@@ -44,6 +45,8 @@ export class Witness {
   readonly acknowledged: WrittenKey[] = [];
   /** The nodes that have started with an empty disk. */
   readonly emptied = new Set<string>();
+  /** The nodes that the clients connect to. */
+  nodes: readonly ClusterNode[];
   operations = 0;
   readonly #world: SlipWorld;
   readonly #buckets: readonly BucketSpecification[];
@@ -52,6 +55,7 @@ export class Witness {
 
   constructor(world: SlipWorld, buckets: readonly BucketSpecification[]) {
     this.#world = world;
+    this.nodes = world.nodes;
     this.#buckets = buckets;
     this.#random = world.random.fork('witness');
   }
@@ -90,7 +94,7 @@ export class Witness {
 
   async #write(): Promise<void> {
     const [bucket, key] = [this.#random.pick(this.#buckets), this.#random.hex(6)];
-    const node = this.#random.pick(this.#world.nodes);
+    const node = this.#random.pick(this.nodes);
     const { kind } = await this.#world.attempt(node, { bucket: bucket.name, words: ['set', key, key] });
     if (kind !== 'reply') return;
     this.operations++;
@@ -100,7 +104,7 @@ export class Witness {
   async #read(): Promise<void> {
     const written = this.#random.pick(this.acknowledged);
     const { bucket, key } = written;
-    const node = this.#random.pick(this.#world.nodes);
+    const node = this.#random.pick(this.nodes);
     const result = await this.#world.attempt(node, { bucket: bucket.name, words: ['get', key] });
     if (result.kind !== 'reply') return;
     this.operations++;

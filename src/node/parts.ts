@@ -317,6 +317,7 @@ export class NodeParts {
       self,
       directory: this.directory,
       isFirstStart: starts.line.number === 1,
+      wasCopied: starts.wasCopied,
       cluster,
       buckets: configuration.buckets,
       users,

@@ -108,6 +108,10 @@ export class PeerListener implements PeerHandlers {
       this.#parts.clusterLevel.releases.note(node);
   }
 
+  wantsForeignMap(node: NodeDescription): boolean {
+    return this.#parts.topology.wantsForeignMap?.(node) === true;
+  }
+
   onHello(hello: Hello, isParticipating: boolean): boolean {
     const { clusterName } = this.#options;
     if (

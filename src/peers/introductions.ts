@@ -35,6 +35,8 @@ export class Introductions {
   readonly #pendingProbes = new Set<() => void>();
   /** Addresses given to `keep` that have been greeted at least once. */
   readonly #reached = new Set<string>();
+  /** Addresses given to `greetOnce` whose response is still awaited. */
+  readonly #greetedOnce = new Set<string>();
 
   constructor(host: IntroductionsHost) {
     this.#host = host;
@@ -71,6 +73,23 @@ export class Introductions {
    * timeout. It is not called after `stop`.
    */
   probe(address: string, timeoutMs: number, done: (response: FrameHeader | undefined) => void): void {
+    this.#call(address, timeoutMs, (_link, frame) => this.#host.tryDecodeHeader(frame), done);
+  }
+
+  /** Greets an address once, and handles the response like any other hello. */
+  greetOnce(address: string, timeoutMs: number): void {
+    if (this.#greetedOnce.has(address)) return;
+    this.#greetedOnce.add(address);
+    const read = (link: Link, frame: Buffer): undefined => void this.#host.receive(link, frame, address);
+    this.#call(address, timeoutMs, read, () => this.#greetedOnce.delete(address));
+  }
+
+  #call(
+    address: string,
+    timeoutMs: number,
+    read: (link: Link, frame: Buffer) => FrameHeader | undefined,
+    done: (response: FrameHeader | undefined) => void,
+  ): void {
     const { env } = this.#host;
     const end = (): boolean => {
       timer.cancel();
@@ -83,7 +102,7 @@ export class Introductions {
     const outbox = new PeerOutbox(() => this.#host.header());
     const link = env.network.dial(address, {
       onOpen: () => this.#greet(outbox, link),
-      onFrame: (frame) => finish(this.#host.tryDecodeHeader(frame)),
+      onFrame: (frame) => finish(read(link, frame)),
       onDrain: () => outbox.onDrain(),
       onClose: (reason) => finish(reason === 'looped' ? this.#host.header() : undefined),
     });

@@ -63,6 +63,8 @@ export interface TopologyHost {
   readonly directory: string;
   /** Whether the data directory has never been used before. */
   readonly isFirstStart: boolean;
+  /** Whether the data directory has come about by copying another one, at any time. */
+  readonly wasCopied: boolean;
   readonly peers: PeerHub;
   readonly membership: Pick<Membership, 'missingMs' | 'reachable' | 'setMonitored'>;
   readonly known: KnownMap;
@@ -195,6 +197,8 @@ export interface Topology extends MessageReceiver {
   awaited(): string | undefined;
   /** Handles the hello of another node. Returns false if it does not belong to this cluster. */
   receiveHello(hello: Hello): boolean;
+  /** Returns whether `receiveHello` needs the map of this node of another cluster, which has called this one as its member. */
+  wantsForeignMap?(node: NodeDescription): boolean;
   /** This node's vote on the founders of its cluster. Absent if it has not voted, or the topology has no such vote. */
   readonly foundingVote?: FoundingVote | undefined;
   /** Returns why the cluster does not admit a node with this id, or undefined if none was rejected. */

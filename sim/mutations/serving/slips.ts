@@ -1,10 +1,20 @@
 /** Planted bugs that only an operator's slip brings to light. */
 import { RestoreFence } from '../../../src/cli/backup/fence.js';
+import { SecondCluster } from '../../../src/topology/managed/second-cluster.js';
 import { Renewals } from '../../../src/topology/renewal/renewals.js';
 import { patchMethod, undoAll } from '../../patch.js';
 import type { Mutation } from '../mutation.js';
 
 export const SLIP_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'first-node-ignores-its-cluster',
+    sentence:
+      'A first node that has lost its disk serves a second cluster, although the members of its own call it.',
+    checker: 'second cluster',
+    focus: {},
+    slips: { slip: 'first-disk', topology: 'managed', nodes: 3 },
+    apply: () => patchMethod(SecondCluster.prototype, 'heeds', () => () => false),
+  },
   {
     name: 'empty-node-replaces-last-copy',
     sentence: 'A node with an empty directory replaces its predecessor although no other node can refill it.',

@@ -13,7 +13,7 @@ const OWN_FOLDER = /^(log|history|spool|local|store(-[12])?)$/;
 const OWN_FILE = /^(reserve(-small)?|log\.end|store\.damaged)$/;
 /** This also matches the drafts that a crash leaves behind. */
 const OWN_JSON =
-  /^(node|cluster|founding|newest-map|log|starts|clock|epochs|recovery|local-login|store-copy)\.json(\.new|[.\d]+tmp)?$/;
+  /^(node|cluster|founding|second-cluster|newest-map|log|starts|clock|epochs|recovery|local-login|store-copy)\.json(\.new|[.\d]+tmp)?$/;
 
 function clear(disk: Disk, directory: string, takeAway: (name: string) => void): void {
   const names = disk.list(directory).filter((name) => !name.startsWith('LOCK') && name !== SET_ASIDE_FOLDER);

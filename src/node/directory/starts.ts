@@ -43,6 +43,8 @@ interface StoredStarts extends StartHistory {
   readonly isInDoubt?: boolean;
   /** Whether records of eventual buckets were lost together with part of the log. */
   readonly lacksRecords?: boolean;
+  /** Whether the directory is a copy that has become the original. */
+  readonly wasCopied?: true;
 }
 
 export interface StartsOptions {
@@ -120,11 +122,16 @@ export class Starts {
     return this.#isCopy;
   }
 
+  /** Unlike `isCopy`, this stays true once the copy is confirmed. */
+  get wasCopied(): boolean {
+    return this.#isCopy || this.#stored.wasCopied === true;
+  }
+
   /** Makes the copy the original, because it is as new as any directory of this node that others have seen. */
   confirm(): void {
     if (!this.#isCopy) return;
     this.#isCopy = false;
-    this.#store({ marks: this.#marks() });
+    this.#store({ marks: this.#marks(), wasCopied: true });
   }
 
   /** Whether the node has yet to record that it has caught up. */
@@ -205,7 +212,7 @@ function isSameFile(before: readonly string[], now: readonly string[]): boolean 
 
 function readStarts(disk: Disk, path: string): StoredStarts {
   const value = unsealJson(path, disk.read(path), REMEDY)?.value ?? {};
-  const { format, number, ids, marks, seen, boot, syncsLater, isInDoubt, lacksRecords } = value;
+  const { format, number, ids, marks, seen, boot, syncsLater, isInDoubt, lacksRecords, wasCopied } = value;
   if (typeof format === 'number' && format > FORMAT)
     throw new QuoinError('LOG_TOO_NEW', `${path} has format ${format}; this version knows ${FORMAT}`);
   const hasSeen = typeof seen === 'object' && seen !== null;
@@ -219,6 +226,7 @@ function readStarts(disk: Disk, path: string): StoredStarts {
       syncsLater: syncsLater === true,
       isInDoubt: isInDoubt === true,
       lacksRecords: lacksRecords === true,
+      ...(wasCopied === true && { wasCopied }),
     };
   throw new QuoinError('DIRECTORY_DAMAGED', `${path} is not a record of starts`, { remedy: REMEDY });
 }

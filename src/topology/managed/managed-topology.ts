@@ -6,7 +6,7 @@
 import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { getLevel } from '../../base/levels.js';
-import type { ClusterMap } from '../../cluster/map.js';
+import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import type { MapResponse } from '../../cluster/map-change.js';
 import { decodeMap, encodeMap, parseClusterId } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -36,6 +36,7 @@ import { type MapDecider, type MapReplica, openMapReplica } from './map-replica.
 import { Overlay } from './overlay.js';
 import { OwnEntry } from './own-entry.js';
 import { Replacement } from './replacement.js';
+import { SecondCluster } from './second-cluster.js';
 import { StoredVote } from './vote-file.js';
 
 const MAX_LOGGED_OUTSIDERS = 100;
@@ -54,6 +55,7 @@ export class ManagedTopology implements Topology {
   readonly renewals: Renewals;
   readonly #host: TopologyHost;
   readonly #formation: Formation;
+  readonly #secondCluster: SecondCluster;
   readonly #administration: Administration;
   readonly #admissions: Admissions;
   readonly #callBacks: CallBacks;
@@ -76,6 +78,7 @@ export class ManagedTopology implements Topology {
     this.#host = host;
     this.#deciders = decider === undefined ? 'a majority' : 'one';
     this.#formation = new Formation(host, new StoredVote(env.disk, host.directory));
+    this.#secondCluster = new SecondCluster(host);
     this.#administration = new Administration(host);
     this.#administration.decider = decider && respondWhenStored(host, decider);
     this.buckets = new MapChanges(host, this.#administration);
@@ -170,6 +173,7 @@ export class ManagedTopology implements Topology {
   }
 
   async check(map: ClusterMap): Promise<ClusterMap> {
+    this.#secondCluster.check(map);
     await this.#ownEntry.check(map);
     return map;
   }
@@ -212,7 +216,16 @@ export class ManagedTopology implements Topology {
     // Respond to a node that asks to join, so that it learns that this is another cluster.
     if (hello.clusterName !== this.#host.cluster.name)
       return hello.map === '' && !hello.join.includes(hello.node.grpc);
-    this.#logOutsider(hello, this.#host.known.current);
+    const map = this.#host.known.current;
+    // The search for the id avoids parsing the map in each hello of a member.
+    if (hello.map !== '' && !hello.map.includes(map.clusterId)) {
+      const error = parseOrReject(() => this.#secondCluster.receive(hello, map));
+      if (error !== undefined) {
+        this.#host.onFailure(error);
+        return false;
+      }
+      this.#logOutsider(hello);
+    }
     const mapWithoutSelf = this.#departure.mapWithoutSelf(hello);
     if (mapWithoutSelf !== undefined) {
       this.#host.onMap(mapWithoutSelf);
@@ -223,9 +236,14 @@ export class ManagedTopology implements Topology {
     return true;
   }
 
-  #logOutsider({ node, map }: Hello, { clusterId }: ClusterMap): void {
-    // The search for the id avoids parsing the map in each hello of a member.
-    if (map === '' || map.includes(clusterId)) return;
+  wantsForeignMap(node: NodeDescription): boolean {
+    const map = this.#host.known.current;
+    return (
+      map !== undefined && this.#secondCluster.heeds(node, map) && !this.#outsiders.has(node.incarnation)
+    );
+  }
+
+  #logOutsider({ node, map }: Hello): void {
     if (this.#outsiders.has(node.incarnation) || this.#outsiders.size >= MAX_LOGGED_OUTSIDERS) return;
     this.#outsiders.add(node.incarnation);
     this.#host.logger.warn(

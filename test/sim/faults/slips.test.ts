@@ -11,7 +11,7 @@ const ALL = SLIP_NAMES.flatMap((slip) =>
     [3, 5].map((nodes) => ({ slip, topology, nodes })),
   ),
 );
-/** The planted bugs add empty disks in a sharded store, and a restore. */
+/** The planted bugs add empty disks in a sharded store, the first disk of a grown cluster, and a restore. */
 const SAMPLE: typeof ALL = [
   { slip: 'empty-disks', topology: 'managed', nodes: 5 },
   { slip: 'empty-disks', topology: 'chord', nodes: 5 },
