@@ -43,7 +43,14 @@ export function createAdminApi(
     },
     nodes,
     slots,
-    users,
+    users: {
+      set: async (user) => {
+        // The files of a sharded store name its users, and the topology says so.
+        if (topology !== 'static') await clusterLevel.checkFirstUser();
+        return await users.set(user);
+      },
+      remove: users.remove.bind(users),
+    },
     shards,
     rebalancer,
     failovers,

@@ -77,7 +77,13 @@ export class PeerListener implements PeerHandlers {
   }
 
   hello(peer: NodeId | undefined, wantsResponse: boolean): Hello {
-    const { known, topology, rollbackCheck, level } = this.#parts;
+    const {
+      known,
+      topology,
+      rollbackCheck,
+      level,
+      clusterLevel: { credentials },
+    } = this.#parts;
     const { self, clusterName, starts } = this.#options;
     return {
       clusterName,
@@ -88,11 +94,13 @@ export class PeerListener implements PeerHandlers {
       settings: topology.settings,
       wantsAnswer: wantsResponse,
       knownIncarnation: peer === undefined ? '' : known.getIncarnation(peer),
-      entryRefusal: peer === undefined ? undefined : topology.getEntryRejection(peer),
+      entryRefusal:
+        peer === undefined ? undefined : (credentials.getRejection(peer) ?? topology.getEntryRejection(peer)),
       vote: topology.foundingVote,
       starts: starts.line,
       testimony: peer === undefined ? undefined : rollbackCheck.buildObservations(peer),
       epochs: this.#parts.epochs.list(),
+      credentials: credentials.report(self.incarnation),
     };
   }
 
@@ -103,7 +111,8 @@ export class PeerListener implements PeerHandlers {
     return this.#encoded.text;
   }
 
-  onIntroduced(node: NodeDescription, isParticipating: boolean): void {
+  onIntroduced({ node, credentials }: Hello, isParticipating: boolean): void {
+    if (isParticipating) this.#parts.clusterLevel.credentials.note(node.id, credentials);
     if (isParticipating || isAtItsAddress(this.#parts.known.current, node))
       this.#parts.clusterLevel.releases.note(node);
   }
@@ -132,6 +141,8 @@ export class PeerListener implements PeerHandlers {
     const { known, topology, rollbackCheck } = this.#parts;
     const { self, clusterName, logger } = this.#options;
     if (known.current !== undefined && hello.clusterName === clusterName) {
+      const { credentials } = this.#parts.clusterLevel;
+      if (hello.map === '' && !credentials.admits(hello)) return true;
       const loss = rollbackCheck.receive(hello, isParticipating);
       if (loss !== undefined) {
         this.#lifecycle.fail(loss);

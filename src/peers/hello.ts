@@ -4,6 +4,7 @@
 import type { Release } from '../base/levels.js';
 import type { NodeDescription } from '../cluster/map.js';
 import type { LossyRestart } from '../protocol/log-core.js';
+import type { CredentialsReport } from './peer-credentials.js';
 
 /** One start of a node. */
 export interface StartId {
@@ -135,6 +136,8 @@ export interface Hello {
   readonly testimony?: PeerHistory | undefined;
   /** Absent if the sender has seen no manual failover. @level 5 */
   readonly epochs?: readonly ShardEpoch[] | undefined;
+  /** Absent if the sender runs 0.9, which ignores the field. */
+  readonly credentials?: CredentialsReport | undefined;
 }
 
 export function encodeHello(hello: Hello): Buffer {
@@ -223,6 +226,11 @@ const isEntryRejection = (value: unknown): value is EntryRejection =>
   typeof value.address === 'string' &&
   typeof value.reason === 'string';
 
+const isCredentialsReport = (value: unknown): value is CredentialsReport =>
+  isRecord(value) &&
+  [value.isTrusted, value.isExposed, value.hasCertificate].every((field) => typeof field === 'boolean') &&
+  isTexts(value.fingerprints);
+
 /** Returns undefined if the bytes are not a hello. */
 export function decodeHello(bytes: Buffer): Hello | undefined {
   let parsed: unknown;
@@ -267,6 +275,7 @@ export function decodeHello(bytes: Buffer): Hello | undefined {
     ...(isEntryRejection(entryRejection) ? { entryRefusal: entryRejection } : {}),
     ...(vote === undefined ? {} : { vote }),
     ...(isShardEpochList(parsed.epochs) ? { epochs: parsed.epochs } : {}),
+    ...(isCredentialsReport(parsed.credentials) ? { credentials: parsed.credentials } : {}),
     ...(starts === undefined ? {} : { starts }),
     ...(peerHistory === undefined ? {} : { testimony: peerHistory }),
   };

@@ -5,6 +5,7 @@
  * Invariants:
  * - the level rises only to one that every node of the map has just confirmed it supports. So a node that is down blocks the
  *   raise until it is removed;
+ * - it reaches 6 only when all nodes accept each other's proofs, which they demand from then on;
  * - it rises automatically only when every node is ready, and has run for its `cluster.raiseLevelAfter`.
  *
  * A node can still be downgraded between its response and the decision. It then sees the higher level and stops before it has
@@ -16,10 +17,12 @@ import { getLevel, type Release } from '../../base/levels.js';
 import type { Logger } from '../../base/logger.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import type { NodeConfiguration } from '../../config/types.js';
+import { hasUsers, PROOF_LEVEL, PROOF_REMEDY } from '../../peers/peer-credentials.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ReadinessReason } from '../../replication/readiness-reason.js';
 import type { Topology } from '../../topology/topology.js';
 import { EarlierReleases } from './earlier-releases.js';
+import { MemberCredentials, type MemberCredentialsParts } from './member-credentials.js';
 import { PeerReleases, type PeerReleasesParts, type ReleaseReport } from './peer-releases.js';
 
 /** How often the leader of group 0 polls while a node is older, down or not ready. */
@@ -27,7 +30,8 @@ const POLL_INTERVAL_MS = 1000;
 /** How often it polls while nodes want to keep the level for longer: they may have been restarted with another setting since. */
 const MAX_PAUSE_MS = 5000;
 
-export interface ClusterLevelParts extends PeerReleasesParts {
+export interface ClusterLevelParts extends PeerReleasesParts, MemberCredentialsParts {
+  readonly peers: PeerReleasesParts['peers'] & MemberCredentialsParts['peers'];
   readonly logger: Logger;
   readonly level: NodeLevel;
   readonly topology: Pick<Topology, 'raiseLevel'>;
@@ -50,15 +54,17 @@ export interface LevelStatus {
   readonly inUse: number;
   readonly report: ReleaseReport;
   readonly earlierReleases: Pick<EarlierReleases, 'warnings'>;
+  readonly credentials: Pick<MemberCredentials, 'warnings'>;
   /** Returns undefined if the node has not been heard from since this one started. */
   getRelease(node: NodeId): Release | undefined;
-  /** Raises the level to the highest that all nodes support. Rejects with UPDATE_INCOMPLETE while some node is older or down. */
+  /** Raises the level to the highest that all nodes support. Rejects with UPDATE_INCOMPLETE while some node is older, down or fails the others' proofs. */
   raise(): Promise<RaisedLevel>;
 }
 
 export class ClusterLevel implements LevelStatus {
   readonly releases: PeerReleases;
   readonly earlierReleases: EarlierReleases;
+  readonly credentials: MemberCredentials;
   readonly #parts: ClusterLevelParts;
   readonly #lifecycle: Readiness;
   /** The monotonic time until which this node wants the level to stay. Infinite if only an operator raises it. */
@@ -71,6 +77,7 @@ export class ClusterLevel implements LevelStatus {
     const keepsMs = cluster.topology === 'managed' ? cluster.raiseLevelAfterMs : Number.POSITIVE_INFINITY;
     this.#keepsUntilMs = parts.clock.monotonicMs() + keepsMs;
     this.earlierReleases = new EarlierReleases(parts);
+    this.credentials = new MemberCredentials(parts);
     this.releases = new PeerReleases(parts, this);
   }
 
@@ -105,10 +112,25 @@ export class ClusterLevel implements LevelStatus {
         if (report === undefined) return `${id} does not answer`;
         return report.highestLevel > levelBefore ? [] : `${id} runs Quoin ${report.version}`;
       });
-      throw new QuoinError('UPDATE_INCOMPLETE', `the level stays ${levelBefore}: ${awaited.join(', ')}`);
+      if (awaited.length > 0)
+        throw new QuoinError('UPDATE_INCOMPLETE', `the level stays ${levelBefore}: ${awaited.join(', ')}`);
+      const conflicts = this.credentials.listConflicts().join('; ');
+      throw new QuoinError(
+        'UPDATE_INCOMPLETE',
+        `the level stays ${levelBefore}, because the nodes would refuse each other: ${conflicts}`,
+        { remedy: PROOF_REMEDY },
+      );
     }
     await this.#parts.topology.raiseLevel(common);
     return { level: common, levelBefore };
+  }
+
+  /** Resolves if the cluster has users already, or if its nodes would still accept each other with one. */
+  async checkFirstUser(): Promise<void> {
+    const map = this.#parts.known.current;
+    if (map === undefined || hasUsers(map) || map.nodes.length === 1) return;
+    await this.releases.queryAll();
+    this.credentials.checkFirstUser();
   }
 
   tick(nowMs: number): void {
@@ -139,9 +161,11 @@ export class ClusterLevel implements LevelStatus {
     return POLL_INTERVAL_MS;
   }
 
-  /** Returns the highest level that all nodes support, or 0 if one has not responded. */
+  /** Returns the highest level that all nodes can use together, or 0 if one has not responded. */
   #commonLevel(reports: ReadonlyMap<NodeId, Release>): number {
-    return Math.min(...this.#nodes.map((id) => reports.get(id)?.highestLevel ?? 0));
+    const level = Math.min(...this.#nodes.map((id) => reports.get(id)?.highestLevel ?? 0));
+    const beginsProofs = this.#levelOfMap < PROOF_LEVEL && level >= PROOF_LEVEL;
+    return beginsProofs && this.credentials.listConflicts().length > 0 ? PROOF_LEVEL - 1 : level;
   }
 
   get #nodes(): NodeId[] {

@@ -1,19 +1,32 @@
 /**
  * The releases that the other nodes run. Each hello names its sender's release. Before the level rises all nodes are asked again,
- * because a node may have been stopped for a downgrade since its hello.
+ * because a node may have been stopped for a downgrade since its hello. The response also has the node's credentials.
  */
-import { type Codec, decode, encode, f64, record, text, varint } from '../../base/encoding/codec.js';
+import {
+  type Codec,
+  decode,
+  encode,
+  f64,
+  flag,
+  listOf,
+  pair,
+  record,
+  text,
+  varint,
+} from '../../base/encoding/codec.js';
 import type { Release } from '../../base/levels.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { NodeDescription } from '../../cluster/map.js';
 import type { Clock } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
+import type { CredentialsReport } from '../../peers/peer-credentials.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import { PeerPolls } from '../../peers/peer-polls.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ConditionWaiter } from '../../replication/condition-waiter.js';
 import type { Driver } from '../../replication/driver.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
+import type { MemberCredentials } from './member-credentials.js';
 
 /** A node that has not responded within this time counts as down. */
 const RESPONSE_TIMEOUT_MS = 2000;
@@ -37,6 +50,23 @@ const RESPONSE: Codec<ReleaseReport & { readonly id: number }> = record({
   keepsLevelMs: f64,
 });
 
+/** This group number marks a request for the credentials too, and a response that has them. 0.9 ignores it, and responds without. */
+const WITH_CREDENTIALS = 1;
+const RESPONSE_WITH_CREDENTIALS = pair(
+  RESPONSE,
+  record<CredentialsReport>({
+    isTrusted: flag,
+    isExposed: flag,
+    hasCertificate: flag,
+    fingerprints: listOf(text),
+  }),
+);
+
+interface OwnReports {
+  readonly report: ReleaseReport;
+  readonly credentials: Pick<MemberCredentials, 'report' | 'note'>;
+}
+
 export interface PeerReleasesParts {
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly self: NodeId;
@@ -49,12 +79,12 @@ export interface PeerReleasesParts {
 export class PeerReleases implements MessageReceiver {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.releaseRequest, MESSAGE.releaseReply];
   readonly #parts: PeerReleasesParts;
-  readonly #own: { readonly report: ReleaseReport };
+  readonly #own: OwnReports;
   readonly #heard = new Map<NodeId, Release>();
   readonly #polls: PeerPolls<ReleaseReport>;
   #pendingQuery: Promise<ReadonlyMap<NodeId, ReleaseReport>> | undefined;
 
-  constructor(parts: PeerReleasesParts, own: { readonly report: ReleaseReport }) {
+  constructor(parts: PeerReleasesParts, own: OwnReports) {
     this.#parts = parts;
     this.#own = own;
     this.#polls = new PeerPolls(parts, RETRY_MS);
@@ -84,27 +114,32 @@ export class PeerReleases implements MessageReceiver {
       responses,
       listRecipients: () =>
         (known.current?.nodes ?? []).map(({ id }) => id).filter((node) => !responses.has(node)),
-      send: (node, id) => this.#send(node, MESSAGE.releaseRequest, encode(REQUEST, { id })),
+      send: (node, id) => this.#send(node, MESSAGE.releaseRequest, WITH_CREDENTIALS, encode(REQUEST, { id })),
     });
     return responses;
   }
 
-  receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
+  receive(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
     if (kind === MESSAGE.releaseRequest) {
-      this.#send(
-        from,
-        MESSAGE.releaseReply,
-        encode(RESPONSE, { ...decode(REQUEST, body), ...this.#own.report }),
-      );
+      const response = { ...decode(REQUEST, body), ...this.#own.report };
+      const bytes =
+        group === WITH_CREDENTIALS
+          ? encode(RESPONSE_WITH_CREDENTIALS, [response, this.#own.credentials.report()])
+          : encode(RESPONSE, response);
+      this.#send(from, MESSAGE.releaseReply, group, bytes);
       return;
     }
-    const { id, ...report } = decode(RESPONSE, body);
+    const [{ id, ...report }, credentials] =
+      group === WITH_CREDENTIALS
+        ? decode(RESPONSE_WITH_CREDENTIALS, body)
+        : [decode(RESPONSE, body), undefined];
+    this.#own.credentials.note(from, credentials);
     this.#heard.set(from, report);
     this.#polls.receive(id, from, report);
   }
 
-  #send(to: NodeId, kind: MessageKind, body: Buffer): void {
-    this.#parts.peers.sendMessage(to, kind, 0, body);
+  #send(to: NodeId, kind: MessageKind, group: number, body: Buffer): void {
+    this.#parts.peers.sendMessage(to, kind, group, body);
     this.#parts.driver.schedule();
   }
 }

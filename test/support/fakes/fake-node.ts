@@ -286,6 +286,7 @@ function createStatus(node: FakeNode): StatusApi {
         return store.level;
       },
       earlierReleases: { warnings: [] },
+      credentials: { warnings: [] },
       report: RELEASE,
       getRelease: () => RELEASE,
     },

@@ -14,6 +14,7 @@ import { type Logger, SILENT_LOGGER } from '../../../src/base/logger.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import type { BucketSpecification, NodeRole } from '../../../src/cluster/map.js';
 import { DEFAULT_BUCKETS, defaultConfiguration } from '../../../src/config/types.js';
+import type { Env, Network } from '../../../src/env/env.js';
 import type { Reply } from '../../../src/keyspace/reply.js';
 import type { RequestId } from '../../../src/keyspace/types.js';
 import { createNode } from '../../../src/node/create-node.js';
@@ -65,6 +66,8 @@ export interface StartOptions {
   /** The values of `cluster.secret`. By default all nodes have the same one. */
   readonly secrets?: readonly string[];
   readonly trustedNetwork?: boolean;
+  /** The node takes its gRPC port to be on loopback, although the other machines reach it. */
+  readonly isLoopback?: boolean;
   readonly users?: NodeDependencies['users'];
   /**
    * The host at which the others reach the node, by default its machine. `ports` are for a node that moves, and default to 7001,
@@ -107,6 +110,14 @@ export const ELECTION_TIMEOUT_MS = 300;
 
 function idIn(shards: readonly ShardDescription[] | undefined, address: string): string | undefined {
   return shards && listShardNodes(shards).find(({ http }) => http === address)?.id;
+}
+
+function listenAt(env: Env, address: string): Env {
+  const network: Network = {
+    listen: (_loopback, accept) => env.network.listen(address, accept),
+    dial: (to, events) => env.network.dial(to, events),
+  };
+  return { ...env, network };
 }
 
 export interface MachineImage {
@@ -167,7 +178,11 @@ export class NodeWorld {
           ...(options.spare === true ? { spare: true } : {}),
           ...(options.positions === undefined ? {} : { positions: options.positions }),
         },
-        listen: { resp: `${host}:${resp}`, http: `${host}:${http}`, grpc: `${host}:${grpc}` },
+        listen: {
+          resp: `${host}:${resp}`,
+          http: `${host}:${http}`,
+          grpc: `${options.isLoopback === true ? '127.0.0.1' : host}:${grpc}`,
+        },
         advertise: options.advertise ?? host,
         cluster: {
           ...defaults.cluster,
@@ -199,7 +214,7 @@ export class NodeWorld {
         buckets: options.buckets ?? [this.#keys === 'spread' ? SPREAD_BUCKET : shippedBucket],
       },
       {
-        env,
+        env: options.isLoopback === true ? listenAt(env, `${host}:${grpc}`) : env,
         logger: options.logger ?? SILENT_LOGGER,
         openDiskStore: () => {
           const store = new SimulatedDiskStore(this.contents[number]!, {

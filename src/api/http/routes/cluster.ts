@@ -210,6 +210,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     warnings: [
       ...gateway.warnings(),
       ...node.status.level.earlierReleases.warnings,
+      ...node.status.level.credentials.warnings,
       ...node.status.listFencedBuckets().map(describeRestoring),
     ],
     certificateExpiresAt:
