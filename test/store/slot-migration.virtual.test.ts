@@ -39,7 +39,7 @@ describe('a slot that moves', () => {
     source.run('SET', 'elsewhere', 'v');
     source.apply(encodeFreeze([MOVE]));
     taker.apply(encodeAdopt(source.machine, [MOVE]));
-    expect(plain(taker.run('INCR', 'k'))).toContain('was carried out before');
+    expect(plain(taker.run('INCR', 'k'))).toContain('carried out before');
     expect(plain(taker.run('GET', 'k'))).toBe('1');
   });
 

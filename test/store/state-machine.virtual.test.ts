@@ -466,7 +466,7 @@ describe('a snapshot', () => {
     const payload = builder.take(START_MS);
     machine.machine.transfers.installRecord(0, bytes('n'), bytes('1'), 1, 0);
     machine.machine.transfers.setSlotReflects(computeSlot(bytes('n')), machine.index + 1);
-    for (let i = 0; i < 2; i++) expect(plain(machine.apply(payload)[0]!)).toContain('was carried out before');
+    for (let i = 0; i < 2; i++) expect(plain(machine.apply(payload)[0]!)).toContain('carried out before');
     expect(plain(machine.run('GET', 'n'))).toBe('1');
   });
 

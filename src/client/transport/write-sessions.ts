@@ -13,6 +13,7 @@
  *
  * Groups forget a session after `LIMITS.sessionIdleMs` of cluster time. A call's timeout does not rule that out, because it stands still
  * while a laptop sleeps or a function is frozen, and because cluster time can leap. So a request id expires well before its session can.
+ * From level 6 on, groups also reject the retries of a forgotten session themselves.
  *
  * Departure from the thesis: one stuck write would block the window for all others, so the client then continues under a new
  * session. The old session ends when its last write does.

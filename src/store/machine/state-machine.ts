@@ -53,6 +53,7 @@ import { SlotArrivals } from '../legacy/slot-arrivals.js';
 import { Scripts, SOURCE_FORGOTTEN } from '../scripts/scripts.js';
 import { EntryGuard } from '../scripts/trial/entry-guard.js';
 import { Trial, type TrialLimits } from '../scripts/trial/trial.js';
+import { FORGOTTEN_SESSIONS_LEVEL } from '../sessions/forgotten-sessions.js';
 import type { RecentReplies } from '../sessions/recent-replies.js';
 import { APPLIED, NO_SLOT, type Session, SessionTable } from '../sessions/sessions.js';
 import type { Fingerprints } from '../slots/fingerprints.js';
@@ -118,6 +119,10 @@ export function createStateMachine(options: StateMachineOptions): GroupStateMach
 const REPLY_FORGOTTEN = ErrorReply.of(
   'OUTCOME_UNKNOWN',
   'this command was carried out before, and its reply is no longer kept',
+);
+const SESSION_FORGOTTEN = ErrorReply.of(
+  'OUTCOME_UNKNOWN',
+  'this command may have been carried out before, and its session no longer remembers it',
 );
 const TOO_MANY_IN_FLIGHT = ErrorReply.of('OVERLOADED', 'the session has too many unacknowledged commands');
 /** Commands by which a leader removes keys of any of the group's slots. */
@@ -191,7 +196,11 @@ class StateMachine implements GroupStateMachine {
     const { group, logNumber = group, histories } = options;
     this.group = group;
     this.#logNumber = logNumber;
-    this.#sessions = new SessionTable(LIMITS.maxSessionsPerGroup, options.recentReplies);
+    this.#sessions = new SessionTable(
+      LIMITS.maxSessionsPerGroup,
+      options.recentReplies,
+      () => this.level >= FORGOTTEN_SESSIONS_LEVEL,
+    );
     this.#skipped = options.skippedCommands ?? new Set();
     this.#loads = options.loads;
     this.#listMapBuckets = options.listMapBuckets ?? (() => []);
@@ -615,6 +624,8 @@ class StateMachine implements GroupStateMachine {
         return known === undefined || known === APPLIED ? REPLY_FORGOTTEN : known;
       }
       case 'duplicate': {
+        if (this.level >= FORGOTTEN_SESSIONS_LEVEL && sequence < (session?.floor ?? 0))
+          return reject(SESSION_FORGOTTEN);
         const outcome = session?.recall(sequence);
         invariant(outcome !== undefined, 'the session knows the outcome of a duplicate');
         return reject(

@@ -11,8 +11,9 @@
  * - a sequence in the ring or below the floor is never executed again;
  * - every remembered reply knows its slot, so that it can move with it.
  *
- * Deviation from the thesis: sessions are not registered but begin with their first command. So a session that was idle for
- * `LIMITS.sessionIdleMs`, or evicted because of `LIMITS.maxSessionsPerGroup` others, starts as a new one.
+ * Deviation from the thesis: sessions are not registered but begin with their first command. A session is forgotten when it was
+ * idle for `LIMITS.sessionIdleMs`, or is evicted because of `LIMITS.maxSessionsPerGroup` others. Below level 6 it then starts as a
+ * new one. From that level on it starts above the sequences that it has had (`forgotten-sessions.ts`).
  */
 
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
@@ -22,6 +23,7 @@ import { detachReply, packReply } from '../../keyspace/packed-replies.js';
 import type { Reply } from '../../keyspace/reply.js';
 import { readReply, writeReply } from '../../keyspace/reply-codec.js';
 import { estimateReplyBytes } from '../../keyspace/reply-size.js';
+import { ForgottenSessions, SESSION_KEY_BYTES } from './forgotten-sessions.js';
 import { RecentReplies } from './recent-replies.js';
 
 /** Stands for a reply that is not kept: the command was executed. */
@@ -32,7 +34,8 @@ export type RememberedOutcome = Reply | typeof APPLIED;
 export const NO_SLOT = 0xffff;
 
 const INITIAL_CAPACITY = 8;
-const SESSION_KEY_BYTES = 8;
+/** No client has this key. In a list of sessions, the forgotten ones follow it. @level 6 */
+const FORGOTTEN_KEY = '\0'.repeat(SESSION_KEY_BYTES);
 /** Memory for an entry of the ring, in addition to its reply. */
 const ENTRY_BYTES = 16;
 /** Commands in flight that a session can always have, even when the group's memory for replies is used up. */
@@ -225,9 +228,16 @@ export class SessionTable {
   readonly #snapshotOutcome = new Map<string, Map<number, SnapshotOutcome>>();
   readonly #account: Account;
   readonly #maxSessions: number;
+  readonly #forgotten = new ForgottenSessions();
+  readonly #keepsForgotten: () => boolean;
 
-  /** `maxSessions` is for tests; all replicas of a group must have the same value. */
-  constructor(maxSessions: number = LIMITS.maxSessionsPerGroup, recent = new RecentReplies()) {
+  /** `maxSessions` is for tests; all replicas of a group must have the same value. `keepsForgotten` follows the level of the log. */
+  constructor(
+    maxSessions: number = LIMITS.maxSessionsPerGroup,
+    recent = new RecentReplies(),
+    keepsForgotten = () => false,
+  ) {
+    this.#keepsForgotten = keepsForgotten;
     this.#account = { rememberedBytes: 0, recent };
     this.#maxSessions = maxSessions;
   }
@@ -240,30 +250,41 @@ export class SessionTable {
     return this.#account.rememberedBytes;
   }
 
-  /** Returns whether a command of a session has been applied. It does not count as a use of the session. */
+  /** Returns whether a command of a session will not be executed again. It does not count as a use of the session. */
   hasOutcome(key: string, sequence: number): boolean {
-    return this.#sessions.get(key)?.recall(sequence) !== undefined;
+    const session = this.#sessions.get(key);
+    return session === undefined
+      ? sequence < this.#forgotten.getEnd(key)
+      : session.recall(sequence) !== undefined;
   }
 
   /** Returns the session with this key (8 bytes as latin-1), and marks it as used. A new session starts at `floor`. */
   use(key: string, floor: number, nowMs: number): Session {
     let session = this.#sessions.get(key);
     if (session === undefined) {
+      session = new Session(key, Math.max(floor, this.#forgotten.getEnd(key)), nowMs, this.#account);
+      this.#forgotten.delete(key);
       if (this.#sessions.size >= this.#maxSessions) this.#evict();
-      session = new Session(key, floor, nowMs, this.#account);
       this.#sessions.set(key, session);
     }
     session.lastUsedMs = nowMs;
     return session;
   }
 
-  /** Removes the least recently used sessions; among equals the order of keys decides, which is the same on every replica. */
+  /** Forgets the least recently used sessions. */
   #evict(): void {
-    const oldestFirst = [...this.#sessions.values()].sort(
-      (left, right) => left.lastUsedMs - right.lastUsedMs || (left.key < right.key ? -1 : 1),
-    );
+    const oldestFirst = [...this.#sessions.values()].sort(compareLastUse);
     const count = Math.max(1, Math.floor(this.#maxSessions * EVICTED_PART));
-    for (const session of oldestFirst.slice(0, count)) this.#drop(session);
+    this.#forget(oldestFirst.slice(0, count));
+  }
+
+  #forget(oldestFirst: readonly Session[]): void {
+    for (const session of oldestFirst) {
+      this.#drop(session);
+      // A released session has its floor above all its sequences.
+      if (this.#keepsForgotten()) this.#forgotten.add(session.key, session.floor);
+    }
+    this.#forgotten.trim();
   }
 
   #drop(session: Session): void {
@@ -277,12 +298,16 @@ export class SessionTable {
       for (const session of this.#sessions.values()) session.detachOldReplies();
     const period = LIMITS.sessionIdleMs / SWEEPS_PER_IDLE_TIME;
     if (Math.floor(previousMs / period) === Math.floor(nowMs / period)) return;
-    for (const session of this.#sessions.values())
-      if (session.lastUsedMs + LIMITS.sessionIdleMs <= nowMs) this.#drop(session);
+    this.#forgotten.sweep();
+    const idle = this.#sessions
+      .values()
+      .filter(({ lastUsedMs }) => lastUsedMs + LIMITS.sessionIdleMs <= nowMs);
+    this.#forget(idle.toArray().sort(compareLastUse));
   }
 
   clear(): void {
     for (const session of this.#sessions.values()) this.#drop(session);
+    this.#forgotten.clear();
     this.#snapshotOutcome.clear();
   }
 
@@ -292,8 +317,23 @@ export class SessionTable {
 
   /** Appends the whole table: equal tables result in equal bytes. */
   write(writer: ByteWriter): void {
-    writer.varint(this.#sessions.size);
+    writer.varint(this.#sessions.size + (this.#forgotten.isEmpty ? 0 : 1));
     for (const session of this.#inOrder()) writeSession(writer, session);
+    this.#writeForgotten(writer);
+  }
+
+  #writeForgotten(writer: ByteWriter): void {
+    if (this.#forgotten.isEmpty) return;
+    writer.raw(Buffer.from(FORGOTTEN_KEY, 'latin1'));
+    this.#forgotten.write(writer);
+  }
+
+  #readForgotten(reader: ByteReader): void {
+    this.#forgotten.read(reader, (key, end) => {
+      const session = this.#sessions.get(key);
+      session?.acknowledge(end);
+      return session !== undefined;
+    });
   }
 
   /** Replaces the table by an encoded one. */
@@ -385,10 +425,11 @@ export class SessionTable {
 
   /**
    * Appends how far each client has acknowledged, for a group that receives slots of this one (`importSlot`): a late attempt of a
-   * command that was answered long ago must not be executed there.
+   * command that was answered long ago must not be executed there, nor a retry in a session that is forgotten here.
    */
   writeFloors(writer: ByteWriter): void {
     for (const session of this.#inOrder()) writeSessionHeader(writer, session, 0);
+    this.#writeForgotten(writer);
   }
 
   /** Corrects the outcome of a command that was applied while its slot was missing. */
@@ -409,6 +450,10 @@ export class SessionTable {
 
   #readSession(reader: ByteReader): void {
     const key = reader.raw(SESSION_KEY_BYTES).toString('latin1');
+    if (key === FORGOTTEN_KEY) {
+      this.#readForgotten(reader);
+      return;
+    }
     const lastUsedMs = reader.varint();
     const floor = reader.varint();
     const existing = this.#sessions.get(key);
@@ -423,6 +468,11 @@ export class SessionTable {
       if (session.recall(sequence) === undefined) session.remember(sequence, slot, copyOutcome(outcome));
     }
   }
+}
+
+/** Among sessions that were last used at the same time the order of keys decides, which is the same on every replica. */
+function compareLastUse(left: Session, right: Session): number {
+  return left.lastUsedMs - right.lastUsedMs || (left.key < right.key ? -1 : 1);
 }
 
 /** Reads one session from the output of a `slotWriter`. */

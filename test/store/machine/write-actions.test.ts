@@ -92,14 +92,14 @@ describe('a session', () => {
     expect(log.append([id(beyond, 2)])).toEqual([2]);
   });
 
-  test('knows which writes it has applied, until it has been idle for long by the time of the log', () => {
+  test('knows which writes it has applied, also when it has been idle for long by the time of the log', () => {
     const log = new Log();
     log.append([id(1)]);
     const listKnown = () => [id(1), id(2)].map((requestId) => log.machine.hasOutcome(requestId));
     expect(listKnown()).toEqual([true, false]);
     log.nowMs += 2 * LIMITS.sessionIdleMs;
     log.append();
-    expect(listKnown()).toEqual([false, false]);
+    expect(listKnown()).toEqual([true, false]);
   });
 
   test('gives a retry the large reply of a pop, until its client has acknowledged it', () => {
