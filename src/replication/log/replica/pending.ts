@@ -4,7 +4,7 @@
  */
 
 import type { CommandDefinition, TranslatedCommand } from '../../../commands/definition.js';
-import type { Reply } from '../../../keyspace/reply.js';
+import type { ErrorReply, Reply } from '../../../keyspace/reply.js';
 import type { RequestId } from '../../../keyspace/types.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { ReadPosition } from '../../read-position.js';
@@ -48,9 +48,19 @@ export interface PendingRequest {
   readonly followedTerm?: number | undefined;
   /** True once no client waits for the outcome, as far as this node knows. */
   readonly done?: boolean;
+  /** Whether an earlier command of its pipeline was rejected while both waited here, and may come again (`predecessors.ts`). */
+  readonly isOvertaking?: boolean;
+  /** Called before `respond` with an error that is not in the log, so that a retry could succeed. */
+  noteNotLogged?(): void;
   /** Exactly one of `respond` and `refuse` is called, once. */
   respond(reply: Reply, position?: ReadPosition): void;
   refuse(rejection: Rejection): void;
+}
+
+/** Answers a request with an error, without an entry in the log. */
+export function rejectUnlogged(request: PendingRequest, error: ErrorReply): void {
+  request.noteNotLogged?.();
+  request.respond(error);
 }
 
 /**
@@ -84,6 +94,14 @@ export class TranslatedRequest implements PendingRequest {
 
   get done(): boolean {
     return this.#request.done === true;
+  }
+
+  get isOvertaking(): boolean {
+    return this.#request.isOvertaking === true;
+  }
+
+  noteNotLogged(): void {
+    this.#request.noteNotLogged?.();
   }
 
   respond(reply: Reply, position?: ReadPosition): void {

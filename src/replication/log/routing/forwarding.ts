@@ -152,6 +152,9 @@ export class RemoteRequest implements PendingRequest {
   readonly #sequence: number;
   readonly #gate: ForwardGate;
   readonly #expected: ExpectedRequests;
+  readonly #predecessor: number;
+  /** The route's count of rejections when this request arrived. */
+  readonly #rejectionsBefore: number;
   readonly #knowsRepeats: boolean;
   /** False if the request follows one that was rejected, and so must be rejected too. */
   readonly isAdmitted: boolean;
@@ -202,9 +205,20 @@ export class RemoteRequest implements PendingRequest {
     this.isRepeat = this.#inProgress?.has(this.#sequence) === true;
     this.#inProgress?.add(this.#sequence);
     expected.noteArrived(this.#sequence, acknowledgedBelow);
+    this.#predecessor = predecessor;
+    this.#rejectionsBefore = expected.rejectionCount;
     this.isEarly = predecessor !== 0 && !this.isRepeat && expected.has(predecessor);
     this.isAdmitted =
       this.isRepeat || gate.admits(from, this.#boot, logNumber, this.#sequence, acknowledgedBelow);
+  }
+
+  get isOvertaking(): boolean {
+    return this.#expected.wasRejectedSince(this.#predecessor, this.#rejectionsBefore);
+  }
+
+  noteNotLogged(): void {
+    // If the final rejection or the error is lost, the write comes again.
+    if (this.definition.isWrite) this.#expected.noteRejected(this.#sequence);
   }
 
   respond(reply: Reply, position?: ReadPosition): void {
@@ -256,8 +270,8 @@ export class RemoteRequest implements PendingRequest {
 
   refuse(rejection: Rejection): void {
     this.#inProgress?.delete(this.#sequence);
-    // If a final rejection is lost, its write comes again too.
-    if (rejection === 'moved' || this.definition.isWrite) this.#expected.noteRejected(this.#sequence);
+    if (rejection === 'moved') this.#expected.noteRejected(this.#sequence);
+    else this.noteNotLogged();
     // Requests for other slots need not wait for a request whose slot has moved.
     if (!['overloaded', 'moved', 'missing', 'no-room', 'no-replicas'].includes(rejection))
       this.#gate.noteRejected(this.sender, this.#boot, this.#logNumber, this.#sequence);

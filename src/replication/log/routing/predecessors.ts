@@ -3,7 +3,9 @@
  * frame, its slot may be repaired just after it was rejected, or its rejection may be lost. So from level 3 on a forwarded request
  * names its *predecessor*: the open request of the same client and slot before it.
  *
- * Invariant: the leader takes no request while it still expects its predecessor.
+ * Invariants:
+ * - the leader takes no request while it still expects its predecessor;
+ * - it logs no request whose predecessor it has rejected since it took both, unless the sender has got that rejection.
  */
 import { LIMITS } from '../../../base/limits.js';
 
@@ -31,6 +33,9 @@ export class Predecessors {
 export class ExpectedRequests {
   #highest = 0;
   readonly #sequences = new Set<number>();
+  /** The value of `rejectionCount` after each request's latest rejection. It outlasts the arrival of a retry. */
+  readonly #rejections = new Map<number, number>();
+  rejectionCount = 0;
 
   noteArrived(sequence: number, acknowledgedBelow: number): void {
     const first = Math.max(
@@ -40,6 +45,7 @@ export class ExpectedRequests {
     );
     for (let skipped = first; skipped < sequence; skipped++) this.#sequences.add(skipped);
     this.#highest = Math.max(this.#highest, sequence);
+    if (this.#rejections.size > 0) this.#dropAnsweredRejections(acknowledgedBelow);
     if (this.#sequences.size === 0) return;
     this.#sequences.delete(sequence);
     // The set is in ascending order except for rejections, which only delay the removal of the others.
@@ -49,8 +55,21 @@ export class ExpectedRequests {
     }
   }
 
+  #dropAnsweredRejections(acknowledgedBelow: number): void {
+    for (const rejected of this.#rejections.keys()) {
+      if (rejected >= acknowledgedBelow) break;
+      this.#rejections.delete(rejected);
+    }
+  }
+
   noteRejected(sequence: number): void {
     this.#sequences.add(sequence);
+    this.#rejections.set(sequence, ++this.rejectionCount);
+  }
+
+  /** Returns whether a request that may come again has been rejected since `rejectionCount` had this value. */
+  wasRejectedSince(sequence: number, rejectionCount: number): boolean {
+    return (this.#rejections.get(sequence) ?? 0) > rejectionCount;
   }
 
   has(sequence: number): boolean {

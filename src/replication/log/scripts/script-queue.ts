@@ -28,7 +28,7 @@ import { LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import type { Driven } from '../../driver.js';
 import { sizeOfArguments } from '../../request.js';
 import type { ScriptWatch } from '../../script-watch.js';
-import type { PendingRequest } from '../replica/pending.js';
+import { type PendingRequest, rejectUnlogged } from '../replica/pending.js';
 import type { GroupDiskSpace } from '../replica/writes/group-disk-space.js';
 import type { Admission, RetentionMaintenance } from '../replica/writes/retention-maintenance.js';
 import {
@@ -142,7 +142,7 @@ export class ScriptQueue {
     if (!this.#admitFirst()) return nothing;
     const commands = this.#peek();
     if (!commands.some(({ hasScript }) => hasScript))
-      return { commands: this.remove(commands.length).map(asLogged), guardVersion: undefined };
+      return { commands: this.#takeInOrder(commands.length), guardVersion: undefined };
     if (!leading) {
       // Where all members propose, a member keeps its queue when another one takes the lead.
       for (const queued of this.remove()) this.#reject({ queued, reason: 'not-leader' });
@@ -159,13 +159,22 @@ export class ScriptQueue {
     const trial = new EntryTrial(machine, host.scriptWatch, timeMs, tier);
     trial.run(commands);
     this.remove(trial.count);
-    const admitted = this.#admit(trial.logged, trial.rejected);
     const moved = trial.rejected.find(({ reason }) => reason === 'moved');
+    const admitted = this.#admit(trial.logged, trial.rejected);
     const behind = moved === undefined ? [] : this.#removeRequests(this.#computeSlot(moved.queued));
     // A rejection can submit further requests, so the queue must be consistent by now.
     for (const rejected of trial.rejected) this.#reject(rejected);
     for (const queued of behind) this.#reject({ queued, reason: 'moved' });
     return { commands: admitted, guardVersion: machine.lastChange.version };
+  }
+
+  /** Removes commands that need no trial. Those that would overtake a rejected one go back to their senders. */
+  #takeInOrder(count: number): TrialCommand[] {
+    const taken: TrialCommand[] = [];
+    for (const queued of this.remove(count))
+      if (queued.request?.isOvertaking === true) this.#reject({ queued, reason: 'moved' });
+      else taken.push(asLogged(queued));
+    return taken;
   }
 
   /** Measures the first command, if that is still to be done. Returns whether it may enter the log now. */
@@ -207,7 +216,10 @@ export class ScriptQueue {
     return this.#commands.slice(0, count);
   }
 
-  /** Cuts the entry off at the first script whose effects do not fit into their bucket or onto the disks: later ones have seen these effects. */
+  /**
+   * Cuts the entry off at the first command that would overtake a rejected one, or whose effects do not fit into their bucket or
+   * onto the disks: later ones have seen these effects.
+   */
   #admit(logged: readonly TrialCommand[], rejected: RejectedCommand[]): readonly TrialCommand[] {
     const evictions: QueuedLogCommand[] = [];
     const admitted: TrialCommand[] = [];
@@ -232,16 +244,20 @@ export class ScriptQueue {
     return admitted;
   }
 
-  #admitEffects({ queued, evaluation, args }: TrialCommand): Admission | 'no-room' {
-    if (evaluation === undefined) return 'admitted';
-    const needsSpace = evaluation.growthBytes.size > 0 || sizeOfArguments(args) >= LARGE_WRITE_BYTES;
+  #admitEffects({ queued, evaluation, args }: TrialCommand): Admission | 'no-room' | 'moved' {
+    const needsSpace =
+      evaluation !== undefined &&
+      (evaluation.growthBytes.size > 0 || sizeOfArguments(args) >= LARGE_WRITE_BYTES);
+    // This comes first, so that a full disk rejects a pipeline of scripts without a round trip for each.
     if (needsSpace && !this.#diskSpace.takes(queued)) return 'no-room';
-    return this.#maintenance.admitEffects(evaluation.growthBytes);
+    if (queued.request?.isOvertaking === true) return 'moved';
+    return evaluation === undefined ? 'admitted' : this.#maintenance.admitEffects(evaluation.growthBytes);
   }
 
   #reject({ queued: { request, maintenance }, reason }: RejectedCommand): void {
     if (maintenance !== undefined) this.#maintenance.settle(maintenance);
-    if (reason instanceof ErrorReply) request?.respond(reason);
-    else request?.refuse(reason);
+    if (request === undefined) return;
+    if (reason instanceof ErrorReply) rejectUnlogged(request, reason);
+    else request.refuse(reason);
   }
 }

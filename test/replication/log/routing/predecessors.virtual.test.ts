@@ -3,12 +3,17 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { patchMethod } from '../../../../sim/patch.js';
 import { computeSlot } from '../../../../src/base/slots.js';
+import { ErrorReply } from '../../../../src/keyspace/reply.js';
 import { MESSAGE, type MessageKind } from '../../../../src/peers/frame.js';
 import { LogGroups } from '../../../../src/replication/log/log-groups.js';
+import { CommandBatches } from '../../../../src/replication/log/replica/command-batches.js';
 import type { Rejection } from '../../../../src/replication/log/replica/pending.js';
+import { RequestSizeLimits } from '../../../../src/replication/log/replica/size-limits.js';
+import { GroupDiskSpace } from '../../../../src/replication/log/replica/writes/group-disk-space.js';
 import { WritePath } from '../../../../src/replication/log/replica/writes/write-path.js';
 import { ExpectedRequests, Predecessors } from '../../../../src/replication/log/routing/predecessors.js';
 import { NodeWorld, SPREAD_BUCKET } from '../../../support/nodes/nodes.js';
+import { evalWords } from '../../../support/nodes/trial-machine.js';
 
 function loseFirst(kind: MessageKind): () => void {
   let count = 0;
@@ -28,6 +33,8 @@ function rejectNext(rejection: Rejection, count = 1): () => void {
   return () => spy.mockRestore();
 }
 
+const asPush = (value: string): ReturnType<typeof evalWords> => ['RPUSH', 'list', value];
+
 async function startFollower(keys: 'together' | 'spread') {
   const world = new NodeWorld('predecessors', 3);
   for (const number of [0, 1, 2]) await world.start(number, { buckets: [{ ...SPREAD_BUCKET, keys }] });
@@ -39,9 +46,9 @@ async function startFollower(keys: 'together' | 'spread') {
   const { leader } = nodes[0]!.data.locate(bucket.slot ?? computeSlot(Buffer.from('list')), bucket);
   const follower = nodes.find(({ id }) => id !== leader)!;
   /** Pushes the values in one pipeline, and returns the list. */
-  const push = async (values: readonly string[]): Promise<unknown> => {
+  const push = async (values: readonly string[], toCommand = asPush): Promise<unknown> => {
     const client = {};
-    const replies = values.map((value) => world.submit(follower, ['RPUSH', 'list', value], { client }));
+    const replies = values.map((value) => world.submit(follower, toCommand(value), { client }));
     await world.until('all are answered', () => replies.every(({ length }) => length > 0));
     return world.run(follower, ['LRANGE', 'list', 0, -1]);
   };
@@ -82,6 +89,70 @@ test('a full disk rejects a long pipeline at once, and hardly delays the accepte
   const beganMs = world.scheduler.nowMs;
   expect(await push([...new Array<string>(100).fill('rejected'), 'last'])).toEqual(['last']);
   expect(world.scheduler.nowMs - beganMs).toBeLessThan(100);
+});
+
+describe('a command that is rejected after the next has been sent', () => {
+  const SCRIPT = "return redis.call('RPUSH', KEYS[1], ARGV[1])";
+  const asScript = (value: string) => evalWords(SCRIPT, 'list', value);
+  const asFirstScript = (value: string) => (value === 'a' ? asScript(value) : asPush(value));
+  const tooLarge = ErrorReply.of('OVERLOADED', 'the write needs too much memory');
+
+  /** The disks are full for this number of scripts. */
+  function fillDisks(count: number): void {
+    const spy = vi.spyOn(GroupDiskSpace.prototype, 'takes');
+    let left = count;
+    // A request is asked about at its arrival, and its queued command after the trial.
+    spy.mockImplementation((command) => !('hasScript' in command) || left-- <= 0);
+    onTestFinished(() => spy.mockRestore());
+  }
+
+  test.each([
+    ['scripts', asScript],
+    ['plain writes', asFirstScript],
+  ])('a script that a full disk has rejected runs before the %s behind it', async (_later, toCommand) => {
+    const { push } = await startFollower('together');
+    fillDisks(1);
+    onTestFinished(loseFirst(MESSAGE.forwardReplies));
+    expect(await push(['a', 'b', 'c'], toCommand)).toEqual(['a', 'b', 'c']);
+  });
+
+  test('a write that was too large at its arrival runs before the writes behind it', async () => {
+    const { push } = await startFollower('together');
+    const spy = vi.spyOn(RequestSizeLimits.prototype, 'checkSize').mockReturnValueOnce(tooLarge);
+    onTestFinished(() => spy.mockRestore());
+    onTestFinished(loseFirst(MESSAGE.forwardReplies));
+    expect(await push(['a', 'b', 'c'])).toEqual(['a', 'b', 'c']);
+  });
+
+  test('a write that was too large when it was measured in the queue runs before the writes behind it', async () => {
+    const { push } = await startFollower('together');
+    const spy = vi.spyOn(CommandBatches.prototype, 'add').mockImplementationOnce(function (
+      this: CommandBatches,
+      request,
+    ) {
+      this.addUnmeasured(request, 1, () => tooLarge);
+    });
+    onTestFinished(() => spy.mockRestore());
+    onTestFinished(loseFirst(MESSAGE.forwardReplies));
+    expect(await push(['a', 'b', 'c'])).toEqual(['a', 'b', 'c']);
+  });
+
+  test('a full disk rejects a long pipeline of scripts at once', async () => {
+    const { world, push } = await startFollower('together');
+    fillDisks(100);
+    const beganMs = world.scheduler.nowMs;
+    expect(await push([...new Array<string>(100).fill('rejected'), 'last'], asScript)).toEqual(['last']);
+    expect(world.scheduler.nowMs - beganMs).toBeLessThan(200);
+  });
+});
+
+test('a rejection counts for the requests that arrived before it until it is acknowledged, also after its retry', () => {
+  const expected = new ExpectedRequests();
+  expected.noteRejected(1);
+  expected.noteArrived(1, 1);
+  expect([0, 1].map((count) => expected.wasRejectedSince(1, count))).toEqual([true, false]);
+  expected.noteArrived(3, 2);
+  expect(expected.wasRejectedSince(1, 0)).toBe(false);
 });
 
 test('the predecessor of a request is the last pending one of the same client and slot', () => {
