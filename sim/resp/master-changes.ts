@@ -13,8 +13,6 @@ import { LONGEST_PERIOD_MS } from '../faults/starvation.js';
 
 /** A heartbeat and its reply wait for one period each, and the next heartbeat is due a period later. */
 const STARVED_SILENCE_MS = 3 * LONGEST_PERIOD_MS;
-/** A Sentinel waits this long for the writes of the former master (`docs/reference/redis.md`). */
-const DRAIN_MS = 3000;
 
 function findGroup({ groups, slotOwners }: ClusterMap, slot: number): GroupDescription {
   return groups.find(({ id }) => id === slotOwners[slot])!;
@@ -52,16 +50,6 @@ function listCauses(cluster: SimulatedCluster, master: string, sinceMs: number):
   return faults.filter(
     (fault) => fault.kind !== 'starvation' || (fault.node === master && starvesAlone(cluster, fault)),
   );
-}
-
-/** Returns whether the long tasks of one node since this time have outlasted the drain of a planned change. */
-export function wasOverloaded({ nodes, faults, nowMs }: SimulatedCluster, sinceMs: number): boolean {
-  return nodes.some(({ id }) => {
-    const lengthsMs = faults
-      .list(id, ['task'], sinceMs)
-      .map(({ fromMs, untilMs }) => Math.min(untilMs, nowMs) - Math.max(fromMs, sinceMs));
-    return lengthsMs.reduce((sum, lengthMs) => sum + lengthMs, 0) >= DRAIN_MS;
-  });
 }
 
 /** `usedAtMs` has the last time at which a client used each node as its master. `withinMs` is the time for which a cause acts. */

@@ -3,7 +3,7 @@
  *
  * Checks:
  * - an acknowledged call has run, and not more often than it was sent;
- * - it has run once, unless its master had a fault (`resp/master-changes.ts`). A planned handover is none, except under overload;
+ * - it has run once, unless its master had a fault (`resp/master-changes.ts`). A planned handover is none, also under overload;
  * - a client leaves its master only for a fault or a plan;
  * - no event ends a client while nodes only stop, die or hand over.
  */
@@ -12,7 +12,7 @@ import { listDisturbances } from '../checkers/disturbances.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { expectText, type SimulatedClient } from '../client.js';
 import type { SimulatedCluster } from '../cluster.js';
-import { findSwitchCause, wasOverloaded } from '../resp/master-changes.js';
+import { findSwitchCause } from '../resp/master-changes.js';
 import { SentinelClient, type SentinelSite } from '../resp/sentinel-client.js';
 import type { Swarm } from '../swarm.js';
 import type { FinalRead, Workload } from './workload.js';
@@ -73,7 +73,7 @@ export class SentinelWorkload implements Workload {
             'steady master',
             `the client of ${key} has left a master that had no cause to hand over`,
           );
-        const mayRunTwice = cause === 'fault' || (cause === 'plan' && wasOverloaded(this.#cluster, sentAtMs));
+        const mayRunTwice = cause === 'fault';
         const increment = { key, sends, acknowledgedMs: client.nowMs, mayRunTwice };
         client.acknowledged++;
         this.counters.sentinelWrites++;

@@ -1,5 +1,5 @@
 /** When Sentinels announce a switch, and what becomes of the writes that wait meanwhile. The timers are the shipped ones. */
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { SentinelClient } from '../../../sim/resp/sentinel-client.js';
 import { closeSentinelClients, ServerSocket } from '../../../sim/resp/server-socket.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
@@ -67,11 +67,12 @@ async function startCluster(size = 3) {
     );
   };
   const untilSwitched = () => world.until('another master', () => (findMaster(other) ?? first) !== first);
-  /** Resolves at the event. The subscriber stays, so the writes are held for the longest time. */
-  const moveUntilEvent = async (): Promise<void> => {
+  /** Resolves at the event. The writes are held until the subscriber leaves, which it does after `leavesAfterMs`. */
+  const moveUntilEvent = async (leavesAfterMs = 800): Promise<void> => {
     const listener = await connect(other, SUBSCRIBE);
     await move();
     await listener.hears('mymaster');
+    site.later(leavesAfterMs, listener.end);
   };
   const hang = (machine: number, forMs = 60_000): void =>
     machines[machine]!.process!.pauseUntil(site.nowMs + forMs);
@@ -138,6 +139,78 @@ test('a hold delays whole pipelines of a client that stays, but no single read a
   await late.hears(':1');
   expect(writer.received).toBe('');
   await writer.hears('$-1\r\n:1', 1500);
+});
+
+test('when a subscriber is slow to leave, the former master closes its held connections and runs none of their commands', async () => {
+  const { world, first, other, connect, moveUntilEvent, run } = await startCluster();
+  const [writer, idle] = [await connect(first, 'GET k'), await connect(first, 'GET k')];
+  const [subscriber, elsewhere] = [await connect(first, 'SUBSCRIBE news'), await connect(other, 'GET k')];
+  await moveUntilEvent(5000);
+  writer.send('INCR k');
+  await world.until('the close', () => writer.isClosed() && idle.isClosed(), 1200);
+  await world.pass(500);
+  expect([writer.received, await run('GET k')]).toEqual(['', null]);
+  expect([subscriber.isClosed(), elsewhere.isClosed()]).toEqual([false, false]);
+  const returned = await connect(first);
+  returned.send('INCR k');
+  await returned.hears(':1', 500);
+});
+
+test.each([
+  ['the event', SUBSCRIBE, 'mymaster'],
+  ['the reply to a look-up', 'SENTINEL MASTER mymaster', 'quorum'],
+])(
+  '%s waits for a write of the former master that takes longer than the timeout',
+  async (_what, request, text) => {
+    const { world, site, first, other, connect, move, untilSwitched } = await startCluster();
+    const [writer, sentinel] = [await connect(first, 'GET k'), await connect(other)];
+    const { data } = world.nodes.get(first)!;
+    const submit = data.submit.bind(data);
+    vi.spyOn(data, 'submit').mockImplementationOnce((write) => {
+      site.later(9000, () => site.within(first, () => submit(write)));
+    });
+    writer.send('INCR k');
+    if (request === SUBSCRIBE) sentinel.send(request);
+    await move();
+    await untilSwitched();
+    if (request !== SUBSCRIBE) sentinel.send(request);
+    await sentinel.hears(text, 10_000);
+    expect(writer.received).toBe(':1\r\n');
+  },
+);
+
+test('short connections that keep a write in flight do not prolong the drain for ever', async () => {
+  const { site, first, other, open, connect, move, untilSwitched } = await startCluster();
+  const listener = await connect(other, SUBSCRIBE);
+  await move();
+  for (let atMs = 0; atMs < 8000; atMs += 20) site.later(atMs, () => open(first).send('INCR k'));
+  await untilSwitched();
+  await listener.hears('mymaster', 4000);
+});
+
+describe('among 14 nodes, where most Sentinels keep no link to the master', () => {
+  test('a client follows a move, and each write runs once', async () => {
+    const { move, count } = await startCluster(14);
+    const check = await count();
+    await move();
+    await check();
+  });
+
+  test('ioredis gets the time to reconnect after a quick restart of the master', async () => {
+    const { world, first, connect, untilSwitched } = await startCluster(14);
+    const subscribers = [];
+    for (const [machine, { status }] of world.nodes) {
+      if (machine === first) continue;
+      subscribers.push(await connect(machine, 'CLIENT SETINFO LIB-NAME ioredis', SUBSCRIBE));
+      vi.spyOn(status, 'peerConnected').mockReturnValue(true);
+    }
+    world.crash(first);
+    await world.start(first, { electionTimeoutMs, heartbeatIntervalMs });
+    await connect(first);
+    await untilSwitched();
+    await world.pass(5000);
+    expect(subscribers.map(({ received }) => received).join('')).toBe('');
+  });
 });
 
 test('the held write of a half-closed connection never runs, and fails unless the client is ioredis', async () => {
@@ -305,7 +378,7 @@ test('a Sentinel that stalls again and again does not keep the writes of the for
   await world.pass(500);
   for (let stall = 0; stall < 40; stall++) site.later(905 * stall, () => hang(starved, 900));
   writer.send('INCR k');
-  await writer.hears(':1', 10_000);
+  await world.until('the end of the hold', writer.isClosed, 10_000);
   await listener.hears('mymaster');
 });
 

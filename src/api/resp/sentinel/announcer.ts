@@ -12,10 +12,8 @@
 import type { ClientSession } from '../session/session.js';
 import { type DrainOptions, WriteDrain } from './drain.js';
 import { isFormerMasterSilent, type MasterSwitch } from './master-switch.js';
-import type { SentinelPeers } from './peers.js';
+import { RECONNECT_MS, type SentinelPeers } from './peers.js';
 
-/** ioredis pauses for up to a second between two rounds of look-ups. Once it has connected, it replaces its subscriptions. */
-const RECONNECT_MS = 2000;
 /** A client whose connection has surely closed needs no event, so even a slow application gets the time to reconnect. */
 const SLOW_RECONNECT_MS = 15_000;
 /** A former master that keeps its link and responds to no ping for this long may hang. */
@@ -25,7 +23,7 @@ const MAX_QUEUED_SWITCHES = 8;
 
 const DRAINS = {
   ioredis: { timeoutMs: 3000, leaveMs: 1000, includesOthers: true },
-  // These keep their subscriptions, so the hold always lasts for its whole time.
+  // These keep their subscriptions, so the hold always lasts for its whole time, and closes the connections that have stayed.
   others: { timeoutMs: 3000, leaveMs: 500, includesOthers: false },
 } satisfies Record<string, DrainOptions>;
 
@@ -54,6 +52,10 @@ export class Announcer {
   constructor(host: AnnouncerHost, audience: Audience) {
     this.#host = host;
     this.#audience = audience;
+  }
+
+  get isDraining(): boolean {
+    return this.#drain !== undefined;
   }
 
   add(change: MasterSwitch): void {

@@ -2,7 +2,9 @@
  * Makes nodes hold their clients' writes (`write-holds.ts`), and waits until they have answered those that they had taken.
  * A client that leaves then repeats only commands that have not run.
  *
- * Invariant: a drain waits for no node that is silent, and for no other longer than its timeout.
+ * Invariants:
+ * - a drain waits for no node that is silent. It waits for a master as long as that is busy or makes progress;
+ * - the hold after an event is bounded. If a subscriber has not left by then, the former master closes its held connections.
  */
 import type { ClientSession } from '../session/session.js';
 import { isFormerMasterSilent, type MasterSwitch } from './master-switch.js';
@@ -18,6 +20,7 @@ const OTHERS_TIMEOUT_MS = 1000;
 const CLOSING_MS = 50;
 
 export interface DrainOptions {
+  /** The longest time for which the former master may respond without progress. */
   readonly timeoutMs: number;
   /** The longest time for which the former master waits for the clients to leave. */
   readonly leaveMs: number;
@@ -50,7 +53,7 @@ export class WriteDrain {
     const { id } = change.from;
     const { timeoutMs, includesOthers } = this.#options;
     const { minStallMs } = node.status.lateWrites;
-    // The holds may have expired while this node stalled, so the timeouts begin again.
+    // The holds may have expired while this node stalled, so the waits for responses begin again.
     // They do so only once, because a node that keeps stalling would renew the holds forever.
     if (lateMs > MAX_RESPONSE_AGE_MS && this.#requestedAtMs.size > 0 && !this.#hasRestarted) {
       this.#hasRestarted = true;
@@ -62,15 +65,17 @@ export class WriteDrain {
       // A node that has handed over may have done so because it is slow, so it gets more time than a leader.
       if (Math.min(waitedMs, node.status.isolation.measureSilence(id)) - lateMs >= 2 * minStallMs)
         return true;
-      if (!this.#isDrained(id, nowMs) && waitedMs < timeoutMs) return false;
+      if (!this.#isDrained(id, nowMs) && this.#measureStandstill(id) < timeoutMs) return false;
     }
     const others = includesOthers ? this.#peers.listConnected().filter((other) => other !== id) : [];
     const awaited = others.filter((other) => {
       const waitedMs = this.#request(other, nowMs);
-      return (
-        !this.#isDrained(other, nowMs) &&
-        waitedMs < (this.#responses.has(other) ? OTHERS_TIMEOUT_MS : minStallMs)
-      );
+      if (this.#isDrained(other, nowMs)) return false;
+      const limitMs = this.#responses.has(other) ? OTHERS_TIMEOUT_MS : minStallMs;
+      if (waitedMs < limitMs) return true;
+      if (!this.#peers.masters.has(other)) return false;
+      const silentMs = node.status.isolation.measureSilence(other) - lateMs;
+      return silentMs < limitMs && this.#measureStandstill(other) < OTHERS_TIMEOUT_MS;
     });
     return awaited.length === 0;
   }
@@ -83,6 +88,12 @@ export class WriteDrain {
     return nowMs - firstMs;
   }
 
+  /** Returns for how long a node has responded without progress. The time in which it is too busy to respond does not count. */
+  #measureStandstill(node: string): number {
+    const response = this.#responses.get(node);
+    return response === undefined ? 0 : response.sentAtMs - response.progressAtMs;
+  }
+
   #isDrained(node: string, nowMs: number): boolean {
     const response = this.#responses.get(node);
     const oldestMs = Math.max(nowMs - MAX_RESPONSE_AGE_MS, this.#change.subscribedAtMs);
@@ -93,7 +104,7 @@ export class WriteDrain {
   awaitLeaving(clients: readonly ClientSession[], nowMs: number): void {
     const { leaveMs } = this.#options;
     this.#leaving = { clients, untilMs: nowMs + leaveMs };
-    this.releaseAfter(leaveMs);
+    this.releaseAfter(leaveMs, true);
   }
 
   /** Releases the holds early if all clients have left. Returns whether the drain is over. */
@@ -108,11 +119,18 @@ export class WriteDrain {
     this.releaseAfter(CLOSING_MS);
   }
 
-  releaseAfter(delayMs: number): void {
+  /** With `dismisses`, the former master then closes its held connections. */
+  releaseAfter(delayMs: number, dismisses = false): void {
     this.#peers.responses.delete(this.#id);
     for (const node of this.#requestedAtMs.keys()) {
-      const afterMs = node === this.#change.from.id ? delayMs : Math.min(delayMs, OTHERS_HOLD_MS);
-      this.#peers.send(node, { about: 'release', drain: this.#id, afterMs });
+      const isFormerMaster = node === this.#change.from.id;
+      const afterMs = isFormerMaster ? delayMs : Math.min(delayMs, OTHERS_HOLD_MS);
+      this.#peers.send(node, {
+        about: 'release',
+        drain: this.#id,
+        afterMs,
+        dismisses: dismisses && isFormerMaster,
+      });
     }
   }
 }

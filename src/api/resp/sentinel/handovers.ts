@@ -14,7 +14,7 @@ const SUBSCRIBE_MS = 100;
 const HANDOVER_MS = 3000;
 /** A master that is cut off closes its connections after this time at the earliest (`node/isolation.ts`). */
 const CUT_OFF_MS = 1500;
-/** With the wait for an election, the timeout stays below the second that clients give a Sentinel. */
+/** With the wait for an election, the timeout stays below the second that clients give a Sentinel. A slower drain sends them to the next. */
 const LOOKUP_DRAIN: DrainOptions = { timeoutMs: 500, leaveMs: 1000, includesOthers: false };
 
 export class Handovers {
@@ -70,6 +70,7 @@ export class Handovers {
     if (this.#master !== undefined && this.#master.resp !== master.resp)
       this.#switch(this.#master, master, nowMs);
     this.#master = master;
+    this.peers.masters.add(master.id);
     this.#masterStart = status.getPeerStart(master);
     this.#group = group;
     this.#seenAtMs = nowMs;
@@ -102,12 +103,8 @@ export class Handovers {
     const change = this.#lastSwitch;
     const startMs = this.#node.status.lateWrites.checkClock();
     // It opens a connection for each look-up. A client that polls on a lasting one must not keep writes held.
-    if (
-      change === undefined ||
-      startMs - change.atMs >= HANDOVER_MS ||
-      client.hasUsedData ||
-      client.hasDescribedMaster
-    )
+    if (change === undefined || client.hasUsedData || client.hasDescribedMaster) return;
+    if (startMs - change.atMs >= HANDOVER_MS && !this.#announcers.some(({ isDraining }) => isDraining))
       return;
     const drain = new WriteDrain(this.peers, change, LOOKUP_DRAIN);
     await new Promise<void>((resolve) => {

@@ -7,26 +7,42 @@ import type { NodeServer } from '../../../node/types.js';
 import type { WriteHolds } from './write-holds.js';
 
 const NOTICE_LEVEL = 4;
+/** ioredis pauses for up to a second between two rounds of look-ups. Once it has connected, it replaces its subscriptions. */
+export const RECONNECT_MS = 2000;
 
 type Notice =
   | { readonly about: 'ping' | 'closing' }
   | { readonly about: 'hold'; readonly drain: number; readonly sentAtMs: number }
-  | { readonly about: 'release'; readonly drain: number; readonly afterMs: number };
+  | {
+      readonly about: 'release';
+      readonly drain: number;
+      readonly afterMs: number;
+      readonly dismisses: boolean;
+    };
 
 export interface HoldResponse {
   /** The time of the request, by its sender's clock. */
   readonly sentAtMs: number;
   readonly isDrained: boolean;
+  /** The time of the latest request whose response has reported progress, or else of the first that got a response. */
+  readonly progressAtMs: number;
   /** Whether the node may have sent its clients away itself, so that they are looking up the master. */
   readonly hasDismissedClients: boolean;
 }
 
 /** A node of 0.8 holds nothing, and has announced its own handover already. */
-const FROM_EARLIER_RELEASE: HoldResponse = { sentAtMs: Infinity, isDrained: true, hasDismissedClients: true };
+const FROM_EARLIER_RELEASE: HoldResponse = {
+  sentAtMs: Infinity,
+  progressAtMs: 0,
+  isDrained: true,
+  hasDismissedClients: true,
+};
 
 export class SentinelPeers {
   /** The latest responses to each running drain, by node. */
   readonly responses = new Map<number, Map<string, HoldResponse>>();
+  /** The nodes that this process has known as the master. Only they can have Sentinel clients. */
+  readonly masters = new Set<string>();
   lastDrain = 0;
   readonly node: NodeServer;
   readonly #holds: WriteHolds;
@@ -65,24 +81,30 @@ export class SentinelPeers {
   }
 
   #respond(from: string, notice: unknown): object {
-    const { about, drain, sentAtMs, afterMs } = asObject(notice);
+    const { about, drain, sentAtMs, afterMs, dismisses } = asObject(notice);
     const { lateWrites, isolation } = this.node.status;
     const nowMs = lateWrites.checkClock();
     const request = `${from} ${Number(drain)}`;
     if (about === 'closing') this.#onClosing(from);
-    if (about === 'release') this.#holds.release(request, nowMs + (Number(afterMs) || 0));
+    if (about === 'release') this.#holds.release(request, nowMs + (Number(afterMs) || 0), dismisses === true);
     if (about !== 'hold') return { about };
-    const hasDismissedClients = this.#isClosing || lateWrites.wasAbsentRecently || isolation.hasLostLogs;
-    return { about, drain, sentAtMs, isDrained: this.#holds.hold(request, nowMs), hasDismissedClients };
+    // A former master that does not know it was one has restarted. In a large cluster most Sentinels have no link that shows that.
+    const hasRestarted = !this.masters.has(this.node.id);
+    const hasClosed = this.#isClosing || hasRestarted || nowMs - this.#holds.dismissedAtMs < RECONNECT_MS;
+    const hasDismissedClients = hasClosed || lateWrites.wasAbsentRecently || isolation.hasLostLogs;
+    return { about, drain, sentAtMs, ...this.#holds.hold(request, nowMs), hasDismissedClients };
   }
 
   #receive(from: string, response: unknown): void {
-    const { about, drain, sentAtMs, isDrained, hasDismissedClients } = asObject(response);
+    const { about, drain, sentAtMs, isDrained, isProgressing, hasDismissedClients } = asObject(response);
     if (about === undefined)
       for (const responses of this.responses.values()) responses.set(from, FROM_EARLIER_RELEASE);
     if (about !== 'hold') return;
-    this.responses.get(Number(drain))?.set(from, {
+    const responses = this.responses.get(Number(drain));
+    const previous = isProgressing === true ? undefined : responses?.get(from);
+    responses?.set(from, {
       sentAtMs: Number(sentAtMs),
+      progressAtMs: previous?.progressAtMs ?? Number(sentAtMs),
       isDrained: isDrained === true,
       hasDismissedClients: hasDismissedClients === true,
     });

@@ -5,7 +5,8 @@
  * Invariants:
  * - the hold begins between two pipelines, because ioredis fails the rest of one that is answered in part;
  * - once the connection is drained, no write of it runs until the hold is released, unless its client follows no Sentinel;
- * - the held writes of a client that has closed its side never run, because it may have repeated them elsewhere.
+ * - the held writes of a client that has closed its side never run, because it may have repeated them elsewhere;
+ * - nor do those of a client that may still leave when the hold ends: its connection is closed.
  */
 import { ErrorReply } from '../../../keyspace/reply.js';
 import type { CommandEntry } from '../commands/command-entry.js';
@@ -56,6 +57,17 @@ export class ConnectionHold implements ClientHold {
     if (this.#client.hasUsedData && (isPipelined || !this.checkDrained())) return true;
     if (entry?.data !== undefined) return isPipelined || entry.isWrite;
     return entry !== undefined && (entry.usesBucket || entry.publishes || entry.name === 'multi');
+  }
+
+  /** Closes the connection without running its held commands, unless it sends no writes to a master. Returns whether it did. */
+  dismiss(): boolean {
+    const client = this.#client;
+    const { link, hasUsedData, isSentinelClient, isSubscriber } = client;
+    if (client.hold !== this || link.hasLeft || link.isAbandoned) return false;
+    if (client.replyMode === 'off' || client.commandsProcessed === 0) return false;
+    if (!hasUsedData && (isSubscriber || isSentinelClient || client.isOnSentinelPort)) return false;
+    link.abandon();
+    return true;
   }
 
   /** Returns whether the hold is over. */

@@ -200,6 +200,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     return this.#replies.hasWrites;
   }
 
+  get awaitsStore(): boolean {
+    return !this.#replies.ready && this.#replies.hasWrites;
+  }
+
   get inflight(): number {
     return this.#replies.length;
   }

@@ -44,6 +44,8 @@ export interface ClientLink {
   readonly isBetweenPipelines: boolean;
   /** Whether the reply to a write has not been sent yet. */
   readonly hasUnansweredWrites: boolean;
+  /** Whether the reply to a write waits for the store, and not for the client to read. */
+  readonly awaitsStore: boolean;
   /** Abandons the connection after a failover (`abandonment.ts`). */
   readonly gate: { sweep(isAfterAbsence: boolean, nowMs: number): void };
   /** Submits a command to the node. Its reply is the next one that the client gets. */
