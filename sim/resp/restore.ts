@@ -58,10 +58,7 @@ export async function restoreBackup(request: RestoreRequest): Promise<void> {
       in: () => ({ writeIdempotent, write: (...argv) => writeIdempotent([argv]).then(() => null) }),
     },
     targets: new Map([
-      [
-        from.id,
-        { from, name: from.name, ttlMs: 0, isLinearizable, mark: first.metadata.id, isResumed: false },
-      ],
+      [from.id, { from, name: from.name, ttlMs: 0, isLinearizable, mark: first.metadata.id, hasKeys: false }],
     ]),
     warn: (text) => {
       throw new SimulationViolation('backups', `a restore warns: ${text}`);

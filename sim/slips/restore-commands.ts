@@ -15,6 +15,10 @@ import type { SlipWorld } from './world.js';
 const MAX_PAUSE_MS = 100;
 const COMMANDS_PER_PIPELINE = 8;
 
+function isChecked([name, option]: CommandArgv): boolean {
+  return String(name).startsWith('QUOIN.RESTORE') || (name === 'FLUSHDB' && option === 'RUN');
+}
+
 /** Reaches the bucket `default`. The connections of the base class are never opened. */
 export class SlowCommands extends Commands {
   /** The restore is interrupted after this many further pipelines. */
@@ -22,6 +26,8 @@ export class SlowCommands extends Commands {
   /** When the last flush was acknowledged. It has replaced all earlier writes, as it was told to. */
   flushedAtMs = 0;
   readonly #world: SlipWorld;
+  /** Every write of a run that the nodes check, including the one at which it was interrupted. */
+  readonly #checkedWrites: CommandArgv[] = [];
 
   constructor(world: SlipWorld) {
     super({
@@ -51,8 +57,17 @@ export class SlowCommands extends Commands {
       await this.#send(commands.slice(at, at + COMMANDS_PER_PIPELINE));
   }
 
+  /** Delivers all those writes once more, as a suspended restore does with what is in its socket. */
+  async wake(): Promise<void> {
+    for (const argv of this.#checkedWrites.splice(0))
+      await this.#send([argv]).catch((error: unknown) => {
+        if (!(error instanceof QuoinError && error.code === 'CONDITION_FAILED')) throw error;
+      });
+  }
+
   async #send(commands: readonly CommandArgv[]): Promise<RespValue> {
     const { cluster, random, nodes } = this.#world;
+    this.#checkedWrites.push(...commands.filter(isChecked));
     await this.#world.sleep(random.between(0, MAX_PAUSE_MS));
     if (this.pipelinesLeft-- <= 0) throw new QuoinError('CLOSED', 'the restore is interrupted');
     const connection = new SimulatedConnection(cluster, random.pick(nodes), random);

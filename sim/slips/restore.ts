@@ -1,5 +1,6 @@
 /**
  * An operator replaces `default` by a backup without stopping its clients. The restore may be interrupted, and is then repeated.
+ * Afterwards late copies of its writes arrive.
  *
  * Invariants:
  * - the bucket ends with all of the backup, and with each acknowledged write that began after the restore's flush;
@@ -116,6 +117,7 @@ async function replaceBucket(world: SlipWorld, backup: Buffer): Promise<number> 
     commands.pipelinesLeft = Number.POSITIVE_INFINITY;
   }
   await runRestore(world, backup, commands);
+  await world.complete('the late writes of the restore', commands.wake());
   return commands.flushedAtMs;
 }
 

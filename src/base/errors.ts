@@ -459,7 +459,8 @@ export const ERRORS = {
     http: 409,
     definite: true,
     retriable: false,
-    remedy: 'Restore into another bucket (--bucket OLD=NEW), or replace what is there with --replace.',
+    remedy:
+      'Restore into another bucket (--bucket OLD=NEW). Or add --overwrite to replace the keys that differ, or --replace to delete all keys first.',
   },
   RESTORING: {
     resp: 'ERR',
@@ -467,7 +468,7 @@ export const ERRORS = {
     definite: true,
     retriable: true,
     remedy:
-      'Retry when the restore has ended. Finish an interrupted one by running it again, or give it up with quoin restore --abandon --bucket NAME. Both can lose later writes, so first back up a bucket that has been in use since, as after a rollback.',
+      'Retry when the restore has ended. Finish an interrupted one by running it again, or keep the bucket as it is with quoin restore --abandon --bucket NAME --keep.',
   },
   // Configuration and start
   CONFIG_INVALID: {

@@ -6,10 +6,13 @@
  */
 
 export const RESTORE_MARK_KEY = 'quoin:restoring';
-/** Its value is a `RestorePhase`, a space, and the id of the backup. */
+/** Its value is a `RestorePhase`, the id of the backup and, from level 6 on, that of the run, separated by spaces. */
 export const RESTORE_FENCE_KEY = 'quoin:restore-fence';
 /** While a restore is `flushing`, the bucket may still hold its former keys, and FLUSHDB keeps the fence. */
 export type RestorePhase = 'flushing' | 'writing';
+
+/** From this level on, the state machine checks the run of each write of a restore, and enforces the fence itself. */
+export const RESTORE_RUNS_LEVEL = 6;
 
 /** The year 9999. With this expiry time, a single SET outlasts the time to live of its bucket. */
 export const NEVER_EXPIRES_AT_MS = Date.UTC(9999, 11, 31);
@@ -44,7 +47,17 @@ export function formatAbandonCommand(buckets: readonly string[]): string {
   return `quoin restore --abandon ${buckets.map((name) => `--bucket ${name}`).join(' ')}`;
 }
 
-/** Returns the message of the error RESTORING. */
+/** Every release begins its message about an unfinished restore like this. */
+export function formatUnfinishedRestore(bucket: string): string {
+  return `a restore into bucket '${bucket}' has not finished`;
+}
+
+/** Returns the message of the error RESTORING, and the warning in the status of a node. */
 export function describeRestoring(bucket: string): string {
-  return `a restore into bucket '${bucket}' has not finished; if it was interrupted, run the same 'quoin restore' again, or give it up with '${formatAbandonCommand([bucket])}'`;
+  return `${formatUnfinishedRestore(bucket)}; if it was interrupted, run the same 'quoin restore' again, which also brings back keys that were deleted since, or give it up with '${formatAbandonCommand([bucket])} --keep', which leaves the bucket as it is`;
+}
+
+/** Below level 6, a leader rejects a worker's command with exactly this text, by which the client's node recognizes it. */
+export function describeFencedWorker(bucket: string): string {
+  return `${formatUnfinishedRestore(bucket)}; if it was interrupted, run the same 'quoin restore' again, or give it up with '${formatAbandonCommand([bucket])}'`;
 }

@@ -27,6 +27,11 @@ export interface GroupControl {
   clearAllBuckets(): void;
   /** Makes the log continue above this version, from its next entry on. */
   raiseVersion(version: number): void;
+  getBucketName(bucketId: number): string | undefined;
+  /** Makes this run of a restore the bucket's current one, unless that has a higher id. */
+  beginRestoreRun(bucketId: number, runId: number): void;
+  /** Returns the id of the last run of a restore into the bucket that began before the current command, or 0. */
+  findRestoreRun(bucketId: number): number;
   /** Removes a key if it has expired according to the group's time and still has this version. */
   removeExpired(bucketId: number, key: Buffer, version: number): boolean;
   /** Removes a key if it still has this version. */

@@ -45,6 +45,9 @@ import { quoinSlotKeys } from './internal/quoin-slot-keys.js';
 import { quoinUnlock } from './internal/quoin-unlock.js';
 import { quoinVersion } from './internal/quoin-version.js';
 import { quoinWatch } from './internal/quoin-watch.js';
+import { quoinRestoreRun } from './internal/restore/quoin-restore-run.js';
+import { quoinRestoreSet } from './internal/restore/quoin-restore-set.js';
+import { quoinRestoreWrite } from './internal/restore/quoin-restore-write.js';
 import { quoinEffects, quoinGuard } from './internal/scripts/quoin-effects.js';
 import { quoinEval } from './internal/scripts/quoin-eval.js';
 import { quoinEvalRo } from './internal/scripts/quoin-eval-ro.js';
@@ -198,6 +201,9 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinCountKeys,
   quoinRaiseVersion,
   quoinDigest,
+  quoinRestoreRun,
+  quoinRestoreSet,
+  quoinRestoreWrite,
   quoinCheckRange,
   quoinExecRo,
   quoinReadIndex,

@@ -69,6 +69,10 @@ export function toRestoredId(random: Buffer): CollectionId {
   return Buffer.concat([Buffer.of(RESTORED | (random[0]! % RESTORED)), random.subarray(1, ID_BYTES)]);
 }
 
+export function isRestoredId(id: CollectionId): boolean {
+  return (id[0]! & (CHUNKS_FLAG | RESTORED)) === RESTORED;
+}
+
 /** Returns whether this is the key of a chunk of a large string, or of the removal marker for such chunks. */
 export function isChunkKey(elementKey: Buffer): boolean {
   return (elementKey[isRemovalMarkerKey(elementKey) ? NAME_AT : ID_AT] ?? 0) >= CHUNKS_FLAG;
@@ -114,6 +118,11 @@ export function removalMarkerKey(from: Buffer): Buffer {
     Buffer.of(COMMON_SECTION),
     from.subarray(ID_AT),
   ]);
+}
+
+/** Returns the key of a collection's removal marker without its slot, as QUOIN.PLACE takes it. */
+export function toPlacedRemovalMarker(id: CollectionId): Buffer {
+  return removalMarkerKey(collectionPrefix(0, id)).subarray(ID_AT);
 }
 
 export function getCollectionId(elementKey: Buffer): CollectionId {

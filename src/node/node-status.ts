@@ -1,11 +1,12 @@
 /** Reads the state of a node and of its cluster from the node's parts. */
 
 import type { KnownUsers } from '../access/user.js';
+import { RESTORE_MARK_KEY } from '../base/restore-mark.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
-import { readFence } from '../replication/log/replica/writes/restore-fence.js';
+import { hasUnfinishedRestore } from '../replication/log/replica/writes/restore-fence.js';
 import type { RingPosition } from '../topology/topology.js';
 import { LateWrites } from './failover/late-writes.js';
 import { IsolationMonitor } from './isolation.js';
@@ -112,13 +113,15 @@ export class StatusService implements StatusApi {
     return this.#parts.setAside.list();
   }
 
-  listFencedBuckets(): string[] {
-    const { known, logs } = this.#parts;
+  listUnfinishedRestores(): string[] {
+    const { known, logs, eventual } = this.#parts;
     if (this.#lifecycle.phase !== 'serving') return [];
-    // A follower may still have the fence of a restore that has just ended.
+    // A follower may still have the mark of a restore that has just ended.
     return [...known.bucketsById.values()]
-      .filter(({ id, replication }) =>
-        logs.ledFor(replication).some(({ machine }) => readFence(machine, id) !== undefined),
+      .filter(
+        ({ id, replication }) =>
+          logs.ledFor(replication).some(({ machine }) => hasUnfinishedRestore(machine, id)) ||
+          eventual.holdsKey(id, Buffer.from(RESTORE_MARK_KEY)),
       )
       .map(({ name }) => name);
   }

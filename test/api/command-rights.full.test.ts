@@ -49,6 +49,8 @@ const EQUIVALENTS: readonly (readonly [ours: string, theirs: string])[] = [
   [`quoin.read default ${KEY}`, `get ${KEY}`],
   [`quoin.recount ${KEY}`, `restore ${KEY} 0 v`],
   [`quoin.remove default ${KEY}`, `del ${KEY}`],
+  [`quoin.restoreset ${KEY} v 1 keep 0`, `restore ${KEY} 0 v`],
+  [`quoin.restorewrite ${KEY} 1 keep 0 end`, `restore ${KEY} 0 v`],
   [`quoin.take default ${KEY}`, `getdel ${KEY}`],
   [`quoin.touch default ${KEY} 1`, `pexpire ${KEY} 1`],
   [`quoin.write default ${KEY} get`, `set ${KEY} get`],
@@ -57,7 +59,7 @@ const EQUIVALENTS: readonly (readonly [ours: string, theirs: string])[] = [
 
 /** Rights that every user has, and rights to what Redis does not offer. */
 const WITHOUT_EQUIVALENT =
-  /^(client\|(errors|node|quorum)|sentinel(\|.*)?|quoin\.(backup|commit|digest|raiseversion|supervisor|(bucket|cluster)(\|.*)?))$/;
+  /^(client\|(errors|node|quorum)|sentinel(\|.*)?|quoin\.(backup|commit|digest|raiseversion|restorerun|supervisor|(bucket|cluster)(\|.*)?))$/;
 
 interface Comparison {
   readonly ours: Example;

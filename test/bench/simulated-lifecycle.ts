@@ -162,7 +162,7 @@ export class SimulatedLifecycle implements LifecycleCluster {
             isLinearizable: true,
             hasStoredOrder: true,
             mark: 'backup',
-            isResumed: false,
+            hasKeys: false,
           },
         ],
       ]),

@@ -1,5 +1,6 @@
 /** Planted bugs that only an operator's slip brings to light. */
 import { RestoreFence } from '../../../src/cli/backup/fence.js';
+import { RestoreRuns } from '../../../src/store/machine/restore-runs.js';
 import { SecondCluster } from '../../../src/topology/managed/second-cluster.js';
 import { Renewals } from '../../../src/topology/renewal/renewals.js';
 import { patchMethod, undoAll } from '../../patch.js';
@@ -48,8 +49,16 @@ export const SLIP_MUTATIONS: readonly Mutation[] = [
               return this.withdraw();
             },
         ),
-        patchMethod(RestoreFence.prototype, 'isEnforced', () => () => Promise.resolve(true)),
+        patchMethod(RestoreFence.prototype, 'check', () => () => Promise.resolve()),
         patchMethod(RestoreFence.prototype, 'lift', () => () => Promise.resolve()),
       ]),
+  },
+  {
+    name: 'restore-outlives-its-run',
+    sentence: 'A group accepts the late writes of a restore that has ended.',
+    checker: 'acknowledged writes',
+    focus: {},
+    slips: { slip: 'restore', topology: 'managed', nodes: 3 },
+    apply: () => patchMethod(RestoreRuns.prototype, 'findId', () => () => 0),
   },
 ];

@@ -1,5 +1,5 @@
 /** Summarizes the cluster's status in one line: healthy, or what is down or not ready, and which buckets still work. */
-import { describeRestoring } from '../../base/restore-mark.js';
+import { formatUnfinishedRestore } from '../../base/restore-mark.js';
 import { type BucketAvailability, describeAvailability, listBucketAvailability } from './availability.js';
 import { describeState, joinNames } from './phrases.js';
 import { listPendingChanges } from './progress.js';
@@ -53,13 +53,13 @@ function describeAwaitedNodes(nodes: readonly NodeStatus[]): string[] {
   ];
 }
 
-/** The leader of such a bucket warns of it. A running restore looks like an interrupted one. */
+/** A node that has the mark of such a restore warns of it. A running restore looks like an interrupted one. */
 function listUnfinishedRestores({ nodes, buckets }: ClusterStatus): Trouble[] {
-  const warnings = new Set(nodes.flatMap((node) => node.warnings ?? []));
+  const warnings = nodes.flatMap((node) => node.warnings ?? []);
   return buckets
     .map(({ name }) => String(name))
-    .filter((name) => warnings.has(describeRestoring(name)))
-    .map((name) => ({ text: `tables and queues of ${name} reject writes until its restore ends` }));
+    .filter((name) => warnings.some((warning) => warning.startsWith(formatUnfinishedRestore(name))))
+    .map((name) => ({ text: `the restore into ${name} has not finished` }));
 }
 
 export function computeVerdict(status: ClusterStatus): Verdict {

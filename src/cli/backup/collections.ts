@@ -1,5 +1,5 @@
 /**
- * Writes the collections of a backup with QUOIN.PLACE, in the form in which they were stored.
+ * Writes the collections of a backup in the form in which they were stored.
  *
  * Invariants:
  * - a collection gets a new id, so nothing that the bucket held before, or still has to remove, can affect its elements;
@@ -33,6 +33,7 @@ import type { RecordWriter, RestoreCommands } from './record-writer.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup } from './staging.js';
 import { checkHoldsCollections, type Target, writeRestoreMarker } from './targets.js';
+import { encodeField, toCollectionCommand, toElementCommand, toFieldTtlCommand } from './write-commands.js';
 
 const NOTHING = Buffer.alloc(0);
 /** A collection that fills more than this share of a batch is sent in several pipelines. */
@@ -79,7 +80,7 @@ export class CollectionWriter {
   readonly #writer: RecordWriter;
   readonly #onProgress: () => void;
   readonly #drawBytes: (sizeBytes: number) => Buffer;
-  /** The TTLs of hash fields, which `finish` sets. The value of each record is the field name. */
+  /** The TTLs of hash fields, which `finish` sets. The value of each record comes from `encodeField`. */
   readonly #fieldTtls = new SortedSpool();
   #fieldTtlCount = 0;
 
@@ -110,7 +111,7 @@ export class CollectionWriter {
     let sizeBytes = 0;
     let isLarge = false;
     for (const [name, value] of this.#selectElements(group, collection, id, counts)) {
-      commands.push(['QUOIN.PLACE', key, name, value, '0']);
+      commands.push(toElementCommand(target.run, key, name, value));
       sizeBytes += key.length + name.length + value.length;
       if (this.#writer.limit.computeShare(commands.length, sizeBytes) < PIPELINE_SHARE) continue;
       if (!isLarge) await writeRestoreMarker(this.#commands, target, { key, id });
@@ -123,7 +124,7 @@ export class CollectionWriter {
       return { isWritten: false, foundCount: counts.found };
     if (isLarge) await this.#writer.finish();
     const stored = encodeMetadata({ ...collection, id, count: counts.live });
-    commands.push(['QUOIN.PLACE', key, NOTHING, stored, String(expiresAtMs)]);
+    commands.push(toCollectionCommand(target.run, { key, value: stored, expiresAtMs }));
     await this.#writer.write(target.name, commands);
     if (isLarge) {
       await this.#writer.finish();
@@ -169,18 +170,19 @@ export class CollectionWriter {
       : value;
   }
 
-  #keepFieldTtl(metadata: SpooledRecord, { key, expiresAtMs }: SpooledRecord): void {
+  #keepFieldTtl(metadata: SpooledRecord, { key, value, expiresAtMs }: SpooledRecord): void {
     const name = Buffer.from(String(this.#fieldTtlCount++));
-    this.#fieldTtls.put(name, { ...metadata, value: decodeMember(key.subarray(NAME_AT)), expiresAtMs });
+    const field = encodeField(decodeMember(key.subarray(NAME_AT)), value);
+    this.#fieldTtls.put(name, { ...metadata, value: field, expiresAtMs });
   }
 
   /** Sets the TTLs of hash fields. Call it after the last `write`. */
   async finish(targets: ReadonlyMap<number, Target>): Promise<void> {
     await this.#writer.finish();
-    for (const { bucketId, key, value: field, expiresAtMs } of this.#fieldTtls.drain())
-      await this.#writer.write(targets.get(bucketId)!.name, [
-        ['HPEXPIREAT', key, String(expiresAtMs), 'FIELDS', '1', field],
-      ]);
+    for (const record of this.#fieldTtls.drain()) {
+      const { name, run } = targets.get(record.bucketId)!;
+      await this.#writer.write(name, [toFieldTtlCommand(run, record)]);
+    }
     await this.#writer.finish();
   }
 

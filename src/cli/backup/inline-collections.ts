@@ -1,15 +1,13 @@
 /**
- * Restores an inline collection with one RESTORE. The cluster then chooses the form, so a cluster at level 1 accepts it too, and one at
+ * An inline collection is restored from a dump. The cluster then chooses the form, so a cluster at level 1 accepts it too, and one at
  * level 2 keeps the order of the fields.
  */
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { ELEMENTS } from '../../types/collections/element-count.js';
 import { InlineRecords } from '../../types/collections/inline-records.js';
 import type { InlineMetadata } from '../../types/collections/stored-value.js';
 import { encodeDump } from '../../types/dump/dump.js';
 import type { DumpedValue } from '../../types/dump/value-codec.js';
 import { decodeMember } from '../../types/members.js';
-import type { SpooledRecord } from './sorted-spool.js';
 
 function toDumpedValue({ type, records }: InlineMetadata): DumpedValue {
   const elements = new InlineRecords(type, records).list().filter(({ section }) => section === ELEMENTS);
@@ -34,6 +32,6 @@ function toDumpedValue({ type, records }: InlineMetadata): DumpedValue {
   }
 }
 
-export function toRestoreCommand({ key, expiresAtMs }: SpooledRecord, metadata: InlineMetadata): CommandArgv {
-  return ['RESTORE', key, String(expiresAtMs), encodeDump(toDumpedValue(metadata)), 'REPLACE', 'ABSTTL'];
+export function dumpInline(metadata: InlineMetadata): Buffer {
+  return encodeDump(toDumpedValue(metadata));
 }

@@ -1,17 +1,18 @@
 /** Writes the records of one backup into prepared buckets: plain strings and inline collections as they are read, everything else from `staging.ts`. */
 import { LIMITS } from '../../base/limits.js';
-import { NEVER_EXPIRES_AT_MS, RESTORE_MARK_KEY } from '../../base/restore-mark.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
 import { formatKey } from '../../engine/repair/damage.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../types/collections/stored-value.js';
+import { endRun } from './bucket-runs.js';
 import { CollectionWriter, type CollectionWriterOptions, hasExpired, joinChunks } from './collections.js';
-import { toRestoreCommand } from './inline-collections.js';
+import { dumpInline } from './inline-collections.js';
 import { type BucketCheck, RecordWriter } from './record-writer.js';
-import { type BatchTiming, retryWhileSlow } from './slow-cluster.js';
+import type { BatchTiming } from './slow-cluster.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import { type RecordGroup, type Staging, toSortName } from './staging.js';
 import { checkHoldsCollections, type Target } from './targets.js';
+import { toDumpCommand, toSetCommands } from './write-commands.js';
 
 /** Further warnings about single keys are only counted. */
 const MAX_WARNINGS = 20;
@@ -33,18 +34,6 @@ export interface RestoreRunOptions extends CollectionWriterOptions {
   readonly checkBucket?: BucketCheck;
   /** Removes the bucket's fence together with its mark. Resolves to false if it has no fence. */
   readonly liftFence?: (bucket: string) => Promise<boolean>;
-}
-
-function toSetCommands({ ttlMs, isLinearizable }: Target, record: SpooledRecord): CommandArgv[] {
-  const { key, value, expiresAtMs } = record;
-  if (expiresAtMs !== 0) return [['SET', key, value, 'PXAT', String(expiresAtMs)]];
-  if (ttlMs === 0) return [['SET', key, value]];
-  // Eventual buckets with a time to live have no command for a key that never expires.
-  if (!isLinearizable) return [['SET', key, value, 'PXAT', String(NEVER_EXPIRES_AT_MS)]];
-  return [
-    ['SET', key, value],
-    ['PERSIST', key],
-  ];
 }
 
 export class RestoreRun {
@@ -93,7 +82,8 @@ export class RestoreRun {
     if (collection !== undefined && collection.id === undefined) {
       checkHoldsCollections(target.from, target);
       this.#count(target);
-      await this.#writer.write(target.name, [toRestoreCommand(record, collection)]);
+      const dumped = { ...record, value: dumpInline(collection) };
+      await this.#writer.write(target.name, [toDumpCommand(target.run, dumped)]);
     } else
       await this.#set(target, isLinearizable ? { ...record, value: decodeString(record.value) } : record);
   }
@@ -132,8 +122,12 @@ export class RestoreRun {
     for (const { record, hasElements } of staging.keys()) {
       const target = targets.get(record.bucketId);
       if (!hasElements) await this.#writeRecord(record);
-      // The interrupted run may have written the collection, and its elements would stay behind.
-      else if (target?.isResumed === true && record.key.length <= LIMITS.maxKeyBytes)
+      // QUOIN.PLACE would leave the elements of a former collection behind.
+      else if (
+        target?.hasKeys === true &&
+        target.run === undefined &&
+        record.key.length <= LIMITS.maxKeyBytes
+      )
         await this.#writer.write(target.name, [['DEL', record.key]]);
       onProgress();
     }
@@ -144,9 +138,9 @@ export class RestoreRun {
       onProgress();
     }
     await this.#collections.finish(targets);
-    for (const { name } of targets.values())
+    for (const { name, run } of targets.values())
       if ((await this.#options.liftFence?.(name)) !== true)
-        await retryWhileSlow(() => commands.in(name).write('DEL', RESTORE_MARK_KEY));
+        await endRun(commands.in(name), run, [RESTORE_MARK_KEY]);
     if (this.#warnings > MAX_WARNINGS) warn(`${this.#warnings - MAX_WARNINGS} more keys have such problems`);
     const buckets = [...targets.values()]
       .sort((left, right) => left.from.id - right.from.id)

@@ -13,12 +13,13 @@ import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import type { CliIo } from '../io.js';
 import { findMoment, formatExactTime } from './archive.js';
+import { CHECK_OTHER_RUN } from './fence.js';
 import { formatKeyCount, TransferProgress } from './progress.js';
 import { BackupCounter, type BackupPart, describeUnverified, readBackupChunks } from './reading.js';
 import { type RestoredKeys, RestoreRun } from './restore-run.js';
 import { isSlowClusterError } from './slow-cluster.js';
 import { Staging } from './staging.js';
-import { parseRenames, RestoreTargets } from './targets.js';
+import { adviseOnLaterWrites, parseRenames, RestoreTargets } from './targets.js';
 import { RestoreVersionFloor } from './version-floor.js';
 
 export interface RestoreOptions {
@@ -27,6 +28,8 @@ export interface RestoreOptions {
   /** The buckets to restore, or undefined for all of them. */
   readonly buckets: readonly string[] | undefined;
   readonly replaces: boolean;
+  /** Replace the keys that differ from the backup, and delete none. */
+  readonly overwrites?: boolean;
   readonly isQuiet: boolean;
   /** For an archive, the moment to restore, or undefined for the latest. */
   readonly atMs: number | undefined;
@@ -121,14 +124,15 @@ function measureRecord({ key, value }: BackupRecord): number {
 }
 
 /** Returns what to do after an error that has left these buckets incomplete. */
-function adviseAfterInterruption(error: QuoinError, buckets: readonly string[]): string {
+function adviseAfterInterruption(error: QuoinError, buckets: readonly string[], again: string): string {
   const abandon = `or give it up with '${formatAbandonCommand(buckets)}'.`;
   if (error.code === 'BACKUP_DAMAGED' || error.code === 'BACKUP_FAILED')
     return `This input cannot finish the restore. Run 'quoin restore FILE --replace' with a whole backup, ${abandon}`;
+  if (error.code === 'BUCKET_NOT_EMPTY') return adviseOnLaterWrites(buckets);
   const first = isSlowClusterError(error)
     ? "Check 'quoin cluster status', or raise --timeout."
     : error.remedy;
-  return `${first} Then run the same 'quoin restore' again to finish, ${abandon}`;
+  return `${first} Then run the same 'quoin restore' ${again} to finish, ${abandon}`;
 }
 
 class Restore {
@@ -233,7 +237,7 @@ class Restore {
   }
 
   async #beginRun(metadata: BackupMetadata): Promise<void> {
-    const { client, commands, replaces, isQuiet, warn } = this.#options;
+    const { client, commands, replaces, overwrites = false, isQuiet, warn } = this.#options;
     const { drawBytes, monotonicMs = () => performance.now() } = this.#options;
     const { moment = 0 } = this.#part;
     const wanted = this.#findWanted(metadata);
@@ -245,6 +249,7 @@ class Restore {
       commands,
       mark: moment === 0 ? metadata.id : `${metadata.id}/${moment}`,
       replaces,
+      overwrites,
       keys: this.#keys,
       readBackup: this.#keys === undefined ? undefined : () => readBackupChunks(this.#part, this.#io),
       emptyDatabases,
@@ -288,13 +293,18 @@ class Restore {
   async abort(error: unknown): Promise<unknown> {
     const unfinished = this.#targets?.unfinished ?? [];
     if (!(error instanceof QuoinError) || unfinished.length === 0) return error;
+    if (error.code === 'CONDITION_FAILED')
+      return new QuoinError(error.code, error.message, { cause: error, remedy: CHECK_OTHER_RUN });
     await this.#run?.abort();
     const keys = this.#run?.writtenKeys ?? 0;
     const text =
-      keys === 0 ? error.message : `${error.message}; ${formatKeyCount(keys)} of it are in the cluster`;
+      keys === 0 || error.code === 'BUCKET_NOT_EMPTY'
+        ? error.message
+        : `${error.message}; ${formatKeyCount(keys)} of it are in the cluster`;
+    const again = this.#targets?.needsOverwriteToResume === true ? 'with --overwrite' : 'again';
     return new QuoinError(error.code, text, {
       cause: error,
-      remedy: adviseAfterInterruption(error, unfinished),
+      remedy: adviseAfterInterruption(error, unfinished, again),
     });
   }
 

@@ -1,6 +1,6 @@
 /**
- * Finds keys of tables and queues that a resumed restore would not overwrite. Nodes of 0.8 ignore the fence, so they may have
- * accepted rows and jobs since the interruption. Beside the backup, these would break a unique index, or never run.
+ * Finds keys of tables and queues that a restore into a bucket with keys would not overwrite. Beside the backup, such rows and jobs
+ * would break a unique index, or never run.
  */
 import { isStructureKey } from '../../base/restore-mark.js';
 import type { BackupChunk } from '../../services/backup/format.js';

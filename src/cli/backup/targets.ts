@@ -1,39 +1,53 @@
 /**
- * Prepares the buckets that a backup is restored into. They are created, or must be empty, or are emptied.
+ * Prepares the buckets that a backup is restored into. They are created, must be empty, are emptied, or are overwritten.
  *
  * During a restore each bucket has one additional key, which names the backup. It lets a repeated command continue an interrupted
  * restore, and distinguishes a partial restore from other data. A bucket that can hold tables and queues also has a fence (`fence.ts`).
+ *
+ * Invariant: a bucket with keys is written unconditionally only with `--overwrite` or `--replace`.
  */
 
 import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { invariant, QuoinError } from '../../base/errors.js';
-import { slotPrefix, toElementsBucketId } from '../../base/key-mapping.js';
-import { NEVER_EXPIRES_AT_MS, RESTORE_FENCE_KEY, RESTORE_MARK_KEY } from '../../base/restore-mark.js';
+import { toElementsBucketId } from '../../base/key-mapping.js';
+import { formatAbandonCommand, RESTORE_FENCE_KEY, RESTORE_MARK_KEY } from '../../base/restore-mark.js';
 import { formatKey } from '../../engine/repair/damage.js';
-import { type CollectionId, collectionPrefix, removalMarkerKey } from '../../keyspace/element-keys.js';
+import type { CollectionId } from '../../keyspace/element-keys.js';
 import { type BucketDescription, FIRST_BUILT_IN_ID } from '../../keyspace/types.js';
 import type { BackupChunk } from '../../services/backup/format.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
+import { beginRun, type DrawnRun, drawRun, IN_EVENTUAL_BUCKET } from './bucket-runs.js';
 import { describeChangedNumber, type NamedBucket, planDatabases } from './databases.js';
-import { RestoreFence, readRestoreKey } from './fence.js';
+import { type BucketCommands, CHECK_OTHER_RUN, RestoreFence, readRestoreKey } from './fence.js';
 import { findPolicyDifferences, toNewBucket } from './policies.js';
 import type { RestoreCommands } from './record-writer.js';
 import { retryWhileSlow } from './slow-cluster.js';
 import { findStrayKey } from './stray-keys.js';
+import {
+  type BucketRun,
+  type Destination,
+  toDiscardCommand,
+  toFlushCommand,
+  toMarkCommand,
+} from './write-commands.js';
 
-export interface Target {
+/** Ends the mark of a restore over former keys. No other run takes these for keys of the backup, and abandoning keeps them. */
+export const MERGED_SUFFIX = '+';
+
+/** What a restore does with the keys that a bucket has. */
+type Plan = 'resume' | 'merge' | 'empty';
+
+export interface Target extends Destination {
   /** The source bucket, as described in the backup. */
   readonly from: BucketDescription;
   readonly name: string;
-  readonly ttlMs: number;
-  readonly isLinearizable: boolean;
   /** True if the bucket keeps the order of its keys on disk. */
   readonly hasStoredOrder?: boolean;
   /** Names the backup in the key that marks an incomplete restore. */
   readonly mark: string;
-  /** True if an interrupted restore of the same backup has written into the bucket. */
-  readonly isResumed: boolean;
+  /** True if the bucket keeps the keys of an interrupted restore, or its former ones. */
+  readonly hasKeys: boolean;
 }
 
 /** `a=b` restores bucket a as b. */
@@ -71,30 +85,27 @@ export function checkHoldsCollections(
  */
 export async function writeRestoreMarker(
   commands: RestoreCommands,
-  { name, mark, ttlMs }: Target,
+  { name, mark, ttlMs, run }: Target,
   unfinished?: { readonly key: Buffer; readonly id: CollectionId },
 ): Promise<void> {
   const parts =
     unfinished === undefined ? [] : [unfinished.id.toString('hex'), unfinished.key.toString('hex')];
-  const expiry = ttlMs === 0 ? [] : ['PXAT', String(NEVER_EXPIRES_AT_MS)];
-  await retryWhileSlow(() =>
-    commands.in(name).writeIdempotent([['SET', RESTORE_MARK_KEY, [mark, ...parts].join(' '), ...expiry]]),
-  );
+  const command = toMarkCommand(run, RESTORE_MARK_KEY, [mark, ...parts].join(' '), ttlMs !== 0);
+  await retryWhileSlow(() => commands.in(name).writeIdempotent([command]));
 }
 
-/**
- * Makes the cluster remove the elements of the unfinished collection that the mark names, by writing a removal marker that has
- * already expired.
- */
-async function removeUnfinished(bucket: Commands, [, id, key]: readonly string[]): Promise<void> {
+/** Makes the cluster remove the elements of the unfinished collection that the mark names. */
+export async function removeUnfinished(
+  bucket: BucketCommands,
+  run: BucketRun | undefined,
+  [, id, key]: readonly string[],
+): Promise<void> {
   if (id === undefined || key === undefined) return;
-  const marker = removalMarkerKey(collectionPrefix(0, Buffer.from(id, 'hex'))).subarray(slotPrefix(0).length);
-  await retryWhileSlow(() =>
-    bucket.writeIdempotent([['QUOIN.PLACE', Buffer.from(key, 'hex'), marker, '', '1']]),
-  );
+  const command = toDiscardCommand(run, Buffer.from(key, 'hex'), Buffer.from(id, 'hex'));
+  await retryWhileSlow(() => bucket.writeIdempotent([command]));
 }
 
-async function readRestoreMarker(bucket: Commands): Promise<string[]> {
+export async function readRestoreMarker(bucket: BucketCommands): Promise<string[]> {
   return (await readRestoreKey(bucket, RESTORE_MARK_KEY))?.split(' ') ?? [];
 }
 
@@ -104,6 +115,7 @@ export interface TargetsOptions {
   /** Value of the key that marks an incomplete restore. */
   readonly mark: string;
   readonly replaces: boolean;
+  readonly overwrites?: boolean;
   /** Number of keys in the backup by bucket id, if they were counted. */
   readonly keys: ReadonlyMap<number, number> | undefined;
   /** Reads the backup once more. Undefined for a pipe. */
@@ -124,6 +136,11 @@ async function holdsKeys(bucket: Commands): Promise<boolean> {
   return count > 1 || (count === 1 && (await readRestoreKey(bucket, RESTORE_FENCE_KEY)) === undefined);
 }
 
+/** Returns the ways out of an unfinished restore whose buckets may have later writes. */
+export function adviseOnLaterWrites(buckets: readonly string[]): string {
+  return `Add --overwrite to replace the keys that differ with those of the backup. Or keep what is there with '${formatAbandonCommand(buckets)} --keep'.`;
+}
+
 export class RestoreTargets {
   /** The buckets that are ready for records, by the bucket ids of the backup. */
   readonly opened = new Map<number, Target>();
@@ -133,7 +150,8 @@ export class RestoreTargets {
   /** The buckets that the cluster had before the restore, and those that the restore has created, by name. */
   readonly #existing = new Map<string, JsonObject>();
   readonly #created = new Map<string, JsonObject>();
-  readonly #resumed = new Set<string>();
+  readonly #plans = new Map<string, Plan>();
+  readonly #runs = new Map<string, DrawnRun>();
   readonly #fences = new Map<string, RestoreFence>();
 
   constructor(wanted: readonly NamedBucket[], options: TargetsOptions) {
@@ -153,6 +171,11 @@ export class RestoreTargets {
       .map(({ name }) => name);
   }
 
+  get needsOverwriteToResume(): boolean {
+    const { replaces, overwrites } = this.#options;
+    return !replaces && !overwrites && [...this.opened.values()].some(({ run }) => run === undefined);
+  }
+
   /** Checks that all buckets can be restored, and only then creates the numbered databases. */
   async prepare(): Promise<void> {
     const { client, commands, keys, replaces, emptyDatabases } = this.#options;
@@ -164,9 +187,11 @@ export class RestoreTargets {
       if (found === undefined) continue;
       if (keys?.has(toElementsBucketId(bucket.id)) === true)
         checkHoldsCollections(bucket, { name, isLinearizable: found.linearizable === true });
+      await this.#drawRun(name, found);
       if (!(await holdsKeys(commands.in(name)))) continue;
-      if (await this.#canResume({ bucket, name }, found)) this.#resumed.add(name);
-      else full.push(`'${name}'`);
+      const plan = await this.#choosePlan({ bucket, name }, found);
+      this.#plans.set(name, plan);
+      if (plan === 'empty') full.push(`'${name}'`);
     }
     if (full.length > 0 && !replaces)
       throw new QuoinError(
@@ -185,25 +210,50 @@ export class RestoreTargets {
     return bucket.name === name ? this.#options.mark : `${this.#options.mark}:${bucket.id}`;
   }
 
-  /** Rejects if the interrupted restore can only be finished by a flush that the operator has not asked for. */
-  async #canResume(named: NamedBucket, found: JsonObject): Promise<boolean> {
-    const { commands, replaces, readBackup } = this.#options;
+  /** Draws once for each bucket. */
+  async #drawRun(name: string, { linearizable }: JsonObject): Promise<DrawnRun> {
+    if (linearizable !== true) return { uncheckedReason: IN_EVENTUAL_BUCKET };
+    const { commands, replaces, overwrites = false } = this.#options;
+    const drawn = this.#runs.get(name) ?? (await drawRun(commands.in(name), replaces || overwrites));
+    this.#runs.set(name, drawn);
+    return drawn;
+  }
+
+  /** For a bucket with keys. Rejects if the restore needs a flush or unconditional writes that the operator has not asked for. */
+  async #choosePlan(named: NamedBucket, found: JsonObject): Promise<Plan> {
+    const { commands, replaces, overwrites } = this.#options;
     const { name } = named;
     const mark = this.#formatMark(named);
     const bucket = commands.in(name);
-    if ((await readRestoreMarker(bucket))[0] !== mark) return false;
-    if (!needsFence(found)) return true;
-    // A mark without its fence comes from an earlier release, and tables or queues may have been written since.
-    if (replaces && !(await new RestoreFence(bucket, name, mark).isWriting())) return false;
-    const stray = await findStrayKey(bucket, named.bucket.id, readBackup?.());
-    if (stray === undefined) return true;
-    if (replaces) return false;
+    const isMarked = (await readRestoreMarker(bucket))[0] === mark;
+    if (!isMarked && !overwrites) return 'empty';
+    if (needsFence(found)) {
+      // A mark without its fence comes from an earlier release, and tables or queues may have been written since.
+      if (replaces && !(await new RestoreFence(bucket, name, mark).isWriting())) return 'empty';
+      const error = await this.#checkStrayKeys(named);
+      if (error !== undefined && replaces) return 'empty';
+      if (error !== undefined) throw error;
+    }
+    if (!isMarked) return 'merge';
+    const { uncheckedReason } = await this.#drawRun(name, found);
+    if (uncheckedReason === undefined || replaces || overwrites) return 'resume';
+    throw new QuoinError(
+      'BUCKET_NOT_EMPTY',
+      `the restore into bucket '${name}' was not resumed: ${uncheckedReason}, it cannot tell its own keys from later writes`,
+      { remedy: adviseOnLaterWrites([name]) },
+    );
+  }
+
+  async #checkStrayKeys({ bucket, name }: NamedBucket): Promise<QuoinError | undefined> {
+    const { commands, readBackup } = this.#options;
+    const stray = await findStrayKey(commands.in(name), bucket.id, readBackup?.());
+    if (stray === undefined) return undefined;
     const reason =
       readBackup === undefined
         ? 'its tables and queues can be compared only with a file, not with a pipe'
         : `its tables or queues have keys that the backup lacks, such as ${formatKey(stray)}`;
-    throw new QuoinError('BUCKET_NOT_EMPTY', `the restore into bucket '${name}' was not resumed: ${reason}`, {
-      remedy: `If it has been in use since, first run 'quoin backup NEW-FILE --bucket ${name}'. Then add --replace to flush it and begin again.`,
+    return new QuoinError('BUCKET_NOT_EMPTY', `bucket '${name}' was not restored: ${reason}`, {
+      remedy: `If it has been in use, first run 'quoin backup NEW-FILE --bucket ${name}'. Then use --replace to flush it and begin again.`,
     });
   }
 
@@ -217,10 +267,12 @@ export class RestoreTargets {
     const { commands } = this.#options;
     const named = this.#wanted.get(bucketId)!;
     const { bucket: from, name } = named;
-    const mark = this.#formatMark(named);
+    const plan = this.#plans.get(name) ?? 'empty';
+    const mark = this.#formatMark(named) + (plan === 'merge' ? MERGED_SUFFIX : '');
     if (!this.#existing.has(name)) await this.#createPreceding(named);
     const found = await this.#findOrCreate(named);
     this.#warnOfDifferences(named, found);
+    const { run } = await this.#drawRun(name, found);
     const target = {
       from,
       name,
@@ -228,17 +280,19 @@ export class RestoreTargets {
       isLinearizable: found.linearizable === true,
       hasStoredOrder: found.keys === 'together' && found.engine !== 'memory',
       mark,
-      isResumed: this.#resumed.has(name),
+      hasKeys: plan !== 'empty',
+      run,
     };
     const bucket = commands.in(name);
-    const fence = needsFence(found) ? new RestoreFence(bucket, name, mark) : undefined;
+    const fence = needsFence(found) ? new RestoreFence(bucket, name, mark, run) : undefined;
     if (fence !== undefined) this.#fences.set(name, fence);
-    if (target.isResumed) await removeUnfinished(bucket, await readRestoreMarker(bucket));
-    else await this.#empty(name, fence);
+    await beginRun(bucket, run);
+    if (plan === 'empty') await this.#empty(target, fence);
+    else if (plan === 'merge') await this.#beginMerge(named, target, fence);
+    else await this.#resume(target);
     await writeRestoreMarker(commands, target);
     await fence?.beginWriting();
     this.opened.set(bucketId, target);
-    if (fence !== undefined) await this.#probeFence(name, fence);
   }
 
   /** Rejects if the bucket has passed to an application or another restore. */
@@ -273,11 +327,42 @@ export class RestoreTargets {
     return created;
   }
 
-  async #empty(name: string, fence: RestoreFence | undefined): Promise<void> {
+  async #resume({ name, mark, run }: Target): Promise<void> {
+    const bucket = this.#options.commands.in(name);
+    const marker = await readRestoreMarker(bucket);
+    if (marker[0] === mark) return await removeUnfinished(bucket, run, marker);
+    throw new QuoinError('CONDITION_FAILED', `the restore into bucket '${name}' has ended meanwhile`, {
+      remedy: CHECK_OTHER_RUN,
+    });
+  }
+
+  async #beginMerge(
+    named: NamedBucket,
+    { mark, run }: Target,
+    fence: RestoreFence | undefined,
+  ): Promise<void> {
+    const bucket = this.#options.commands.in(named.name);
+    if (fence !== undefined) {
+      const former = await readRestoreKey(bucket, RESTORE_FENCE_KEY);
+      await fence.raise();
+      // An application may have added a row just before the fence stood.
+      const error = await this.#checkStrayKeys(named);
+      if (error !== undefined) {
+        await fence.withdraw(former);
+        throw error;
+      }
+    }
+    const marker = await readRestoreMarker(bucket);
+    // Without a run, only a collection that this backup writes again may lose its elements.
+    if (run !== undefined || marker[0] === mark) await removeUnfinished(bucket, run, marker);
+  }
+
+  async #empty({ name, run }: Target, fence: RestoreFence | undefined): Promise<void> {
     const { commands, replaces } = this.#options;
     const bucket = commands.in(name);
     if (fence === undefined) {
-      if (replaces && this.#existing.has(name) && (await holdsKeys(bucket))) await bucket.write('FLUSHDB');
+      if (replaces && this.#existing.has(name) && (await holdsKeys(bucket)))
+        await bucket.write(...toFlushCommand(run));
       return;
     }
     if (!(await holdsKeys(bucket))) {
@@ -303,26 +388,5 @@ export class RestoreTargets {
       new Set(this.#existing.keys()),
     );
     if (changedNumber !== undefined) warn(changedNumber);
-  }
-
-  async #probeFence(name: string, fence: RestoreFence): Promise<void> {
-    const { client, warn } = this.#options;
-    // The probe passes at most two nodes, so it proves nothing during an update.
-    const versions = new Set(asList(client.map.nodes).flatMap((node) => asObject(node).version ?? []));
-    if (versions.size <= 1) {
-      const isEnforced = await fence.isEnforced();
-      if (isEnforced === undefined && this.#existing.has(name))
-        warn(
-          `this user may not run XACK, so the restore cannot check that the nodes hold back writers of tables and queues: keep the applications of bucket '${name}' stopped until it ends`,
-        );
-      if (isEnforced !== false) return;
-      // After an update, a forgotten fence would stop the application, and let --abandon delete what that has written since.
-      await fence.withdraw();
-      this.#fences.delete(name);
-    }
-    if (this.#existing.has(name))
-      warn(
-        `some nodes run an earlier release, so the restore cannot hold back writers of tables and queues: keep the applications of bucket '${name}' stopped until it ends`,
-      );
   }
 }

@@ -4,7 +4,7 @@ import { QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
 import { toRedisAddress } from '../../client/discovery/node-selector.js';
 import { guessRedisAddress, type SeedResponse } from '../../client/discovery/seeds.js';
-import { abandonRestore } from '../backup/fence.js';
+import { abandonRestore } from '../backup/abandon.js';
 import { formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import { restoreFile } from '../backup/restoring.js';
 import { momentOption } from '../backup/time.js';
@@ -19,6 +19,8 @@ interface RestoreOptions extends NodeOptions {
   readonly at?: number;
   readonly nearest?: boolean;
   readonly replace?: boolean;
+  readonly overwrite?: boolean;
+  readonly keep?: boolean;
   readonly abandon?: boolean;
   readonly acceptLoss?: boolean;
   readonly json?: boolean;
@@ -50,18 +52,31 @@ const ABANDON_OUTCOMES = {
 };
 
 async function abandon(file: string | undefined, options: RestoreOptions, io: CliIo): Promise<void> {
-  const { bucket: names = [], at, nearest, replace, acceptLoss = false, json } = options;
-  if (names.length === 0 || (file ?? at ?? nearest ?? replace) !== undefined)
+  const {
+    bucket: names = [],
+    at,
+    nearest,
+    replace,
+    overwrite,
+    keep = false,
+    acceptLoss = false,
+    json,
+  } = options;
+  if (names.length === 0 || (file ?? at ?? nearest ?? replace ?? overwrite) !== undefined)
     throw new QuoinError(
       'USAGE',
-      '--abandon needs --bucket NAME, and takes no file, --at, --nearest or --replace',
+      '--abandon needs --bucket NAME, and takes no file, --at, --nearest, --overwrite or --replace',
     );
+  if (keep && acceptLoss) throw new QuoinError('USAGE', '--keep and --accept-loss exclude each other');
   await withCluster(options, io, async (client, response) => {
     const commands = commandsFor(client, response, options.timeout);
     try {
       const buckets = [];
       for (const name of names) {
-        const outcome = await abandonRestore(commands.in(name), name, acceptLoss);
+        const outcome = await abandonRestore(commands.in(name), name, {
+          keeps: keep,
+          acceptsLoss: acceptLoss,
+        });
         buckets.push({ name, outcome });
         if (json !== true) printLine(io.stdout, `${name}: ${ABANDON_OUTCOMES[outcome]}`);
       }
@@ -87,8 +102,10 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
       momentOption,
     )
     .option('--nearest', 'with --at: use the nearest restore point if the archive does not cover that time')
+    .option('--overwrite', 'replace the keys that differ from the backup, and delete none')
     .option('--replace', 'flush the target buckets first')
     .option('--abandon', 'give up an interrupted restore into --bucket')
+    .option('--keep', 'with --abandon: leave the keys of the bucket as they are')
     .option(
       '--accept-loss',
       'with --abandon: empty the bucket, including what was written since the restore began',
@@ -96,11 +113,14 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nMissing buckets are created, and so is the store of a directory.\nKeys whose time to live has passed since the backup are left out.\nRun an interrupted restore again to resume it. Until it ends, tables and queues reject writes.\n\nExamples:\n  $ quoin restore monday.quoin\n  $ quoin restore monday.quoin --url ./data\n  $ quoin restore monday.quoin --bucket orders=orders-monday\n  $ quoin restore monday.quoin --bucket orders --replace\n  $ quoin restore --abandon --bucket orders\n  $ quoin restore /backups/archive --at "2026-12-20 14:03:07"',
+      '\nMissing buckets are created, and so is the store of a directory.\nKeys whose time to live has passed since the backup are left out.\nRun an interrupted restore again to resume it. It stops at a key that was changed since.\nUntil it ends, tables and queues reject writes.\n\nExamples:\n  $ quoin restore monday.quoin\n  $ quoin restore monday.quoin --url ./data\n  $ quoin restore monday.quoin --bucket orders=orders-monday\n  $ quoin restore monday.quoin --bucket orders --replace\n  $ quoin restore --abandon --bucket orders --keep\n  $ quoin restore /backups/archive --at "2026-12-20 14:03:07"',
     )
     .action(async (file: string | undefined, options: RestoreOptions) => {
       if (options.abandon === true) return await abandon(file, options, io);
       if (options.acceptLoss === true) throw new QuoinError('USAGE', '--accept-loss needs --abandon');
+      if (options.keep === true) throw new QuoinError('USAGE', '--keep needs --abandon');
+      if (options.overwrite === true && options.replace === true)
+        throw new QuoinError('USAGE', '--overwrite deletes no key and --replace deletes all: choose one');
       if (file === undefined) throw new QuoinError('USAGE', "missing required argument 'file'");
       const { json = false, replace: replaces = false, nearest: takesNearest = false } = options;
       if (takesNearest && options.at === undefined)
@@ -113,6 +133,7 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
             commands,
             buckets: options.bucket,
             replaces,
+            overwrites: options.overwrite === true,
             isQuiet: json,
             atMs: options.at,
             takesNearest,

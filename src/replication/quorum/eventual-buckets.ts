@@ -707,6 +707,12 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     return readHeldSlots(store.contents, bucketId, firstSlot, endSlot, hasLoss);
   }
 
+  /** Returns whether this node's own replica has a live record of the key. */
+  holdsKey(bucketId: number, key: Buffer): boolean {
+    const record = this.knows(bucketId) ? this.#opened?.store.read(bucketId, key) : undefined;
+    return typeof record === 'object' && (record.expiresAtMs === 0 || record.expiresAtMs > this.timeMs);
+  }
+
   /** Returns a digest of the slot in all eventual buckets of this node. */
   digestOfSlot(slot: number): number {
     let digest = 0;

@@ -91,7 +91,7 @@ const BY_COMMAND: ReadonlyMap<string, KeyEvent> = new Map<string, KeyEvent>([
   ['renamenx', RENAME_TO],
   ['setbit', { name: 'setbit', class: '$' }],
   ['setrange', { name: 'setrange', class: '$' }],
-  ['restore', { name: 'restore', class: 'g' }],
+  ...['restore', 'quoin.restorewrite'].map((command) => [command, { name: 'restore', class: 'g' }] as const),
   ...['pfadd', 'pfmerge'].map((command) => [command, { name: 'pfadd', class: '$' }] as const),
   // The only change that `quoin.expire` reports as a put or delete is the removal of an expired field.
   ['quoin.expire', { name: 'hexpired', class: 'h' }],

@@ -9,6 +9,7 @@ import { keyHashToSlot } from '../../base/slots.js';
 import { checkArity } from '../../commands/arity.js';
 import { computeCommandSlot, NO_KEYS } from '../../commands/command-keys.js';
 import type { CommandDefinition, GroupControl } from '../../commands/definition.js';
+import { checkFence, isWorkerCommand } from '../../commands/internal/restore/checks.js';
 import { isForTransactions } from '../../commands/internal/transaction.js';
 import { commandById } from '../../commands/registry.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
@@ -26,6 +27,7 @@ import type { Removal } from '../slots/removed-versions.js';
 import { runWithChunks } from './chunked-run.js';
 import { nameDamagedKey } from './damage-errors.js';
 import { NO_KEY_HASH } from './key-prefetcher.js';
+import { RestoreRuns } from './restore-runs.js';
 
 const NOT_IN_TRANSACTION = ErrorReply.of('NOT_SUPPORTED', 'this command cannot run inside a transaction');
 const NOT_IN_ONE_SLOT = ErrorReply.of('CROSS_SLOT', "Keys in request don't hash to the same slot");
@@ -57,6 +59,7 @@ export class GroupCommandRunner {
   #versionBeforeReplay: number | undefined;
   /** The functions for control commands. */
   readonly control: GroupControl;
+  readonly restoreRuns = new RestoreRuns();
   readonly #host: CommandRunnerHost;
   #buckets!: OpenBuckets;
   #closedContext!: CommandContext;
@@ -89,12 +92,18 @@ export class GroupCommandRunner {
         this.#buckets.openFromLog(bucket);
         this.#host.bucketOpened(bucket);
       },
-      dropBucket: (bucketId) => this.#buckets.drop(bucketId),
+      dropBucket: (bucketId) => {
+        this.restoreRuns.drop(bucketId);
+        return this.#buckets.drop(bucketId);
+      },
       isBucketOpen: (bucketId) => this.#buckets.has(bucketId),
       clearAllBuckets: () => this.#buckets.clearKeys(),
       raiseVersion: (version) => {
         this.#versionFloor = Math.max(this.#versionFloor, version);
       },
+      getBucketName: (bucketId) => this.#buckets.get(bucketId)?.keyspace.bucket.name,
+      beginRestoreRun: (bucketId, id) => this.restoreRuns.begin(bucketId, { id, version: this.version }),
+      findRestoreRun: (bucketId) => this.restoreRuns.findId(bucketId, this.version),
       removeExpired: (bucketId, key, version) => {
         const keyspace = this.#prepared(bucketId)?.keyspace;
         keyspace?.expiry.noteRemovalApplied();
@@ -184,6 +193,8 @@ export class GroupCommandRunner {
     open.context.level = this.level;
     try {
       if (reading) return open.keyspace.readMeter.run(definition, open.context, args);
+      const fenced = isWorkerCommand(definition, args) ? checkFence(open.context) : undefined;
+      if (fenced !== undefined) return fenced;
       const isWhole = definition.internal || !open.keyspace.hasDamage;
       if (isWhole) return definition.execute(open.context, args);
       // The command may hit a damaged record after it has changed others, so its writes must be undoable.

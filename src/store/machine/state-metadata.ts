@@ -20,6 +20,8 @@ import { readSlotRuns, SLOT_STATE, type SlotRun } from '../slots/slot-table-code
 import type { GroupCommandRunner } from './command-runner.js';
 import { LogVersions } from './log-versions.js';
 
+/** As format 8, with the runs of restores after the scripts. It is written only if there are any. @level 6 */
+const RESTORED_METADATA_FORMAT = 9;
 const METADATA_FORMAT = 8;
 /** As format 8, without scripts: earlier versions of Quoin can read it as long as no script has run. */
 const UNSCRIPTED_METADATA_FORMAT = 7;
@@ -58,10 +60,16 @@ interface MetadataRestoreOptions {
   onBucketsOpened(): void;
 }
 
+function chooseFormat({ runner, sources }: StateMetadataParts): number {
+  if (!runner.restoreRuns.isEmpty) return RESTORED_METADATA_FORMAT;
+  return sources.isEmpty ? UNSCRIPTED_METADATA_FORMAT : METADATA_FORMAT;
+}
+
 export function encodeStateMetadata(parts: StateMetadataParts, level: number, isCheckpoint: boolean): Buffer {
   const writer = new ByteWriter(1024);
   if (level !== FIRST_LEVEL) writer.u8(encodeLevelMarker(level));
-  writer.u8(parts.sources.isEmpty ? UNSCRIPTED_METADATA_FORMAT : METADATA_FORMAT);
+  const format = chooseFormat(parts);
+  writer.u8(format);
   writer.varint(parts.runner.version);
   parts.versions.write(writer);
   parts.slotTable.write(writer);
@@ -75,7 +83,8 @@ export function encodeStateMetadata(parts: StateMetadataParts, level: number, is
   writer.u8(parts.slotArrivals.current === undefined ? 0 : 1);
   parts.slotArrivals.write(writer);
   parts.incomingSlots.write(writer, level);
-  if (!parts.sources.isEmpty) parts.sources.write(writer);
+  if (format >= METADATA_FORMAT) parts.sources.write(writer);
+  if (format >= RESTORED_METADATA_FORMAT) parts.runner.restoreRuns.write(writer);
   parts.sessions.write(writer);
   parts.sessions.writeSnapshotOutcomes(writer);
   return writer.take();
@@ -95,7 +104,7 @@ function readFormat(reader: ByteReader, reachLevel: (level: number) => void): nu
   const level = decodeLevelMarker(first);
   reachLevel(level ?? FIRST_LEVEL);
   const format = level === undefined ? first : reader.u8();
-  if (format < FIRST_METADATA_FORMAT || format > METADATA_FORMAT)
+  if (format < FIRST_METADATA_FORMAT || format > RESTORED_METADATA_FORMAT)
     throw new DecodeError(`head format ${format} is not known`);
   return format;
 }
@@ -152,8 +161,10 @@ export function restoreStateMetadata(
     format >= TIMED_METADATA_FORMAT ? reader.u8() === 1 : format === ARRIVING_METADATA_FORMAT;
   if (isArriving) parts.slotArrivals.read(reader);
   if (format >= UNSCRIPTED_METADATA_FORMAT) parts.incomingSlots.read(reader, options.isOwn);
-  if (format === METADATA_FORMAT) parts.sources.read(reader);
+  if (format >= METADATA_FORMAT) parts.sources.read(reader);
   else parts.sources.clear();
+  if (format >= RESTORED_METADATA_FORMAT) parts.runner.restoreRuns.read(reader);
+  else parts.runner.restoreRuns.clear();
   parts.sessions.read(reader);
   parts.sessions.readSnapshotOutcomes(reader);
 }

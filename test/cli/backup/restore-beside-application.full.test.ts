@@ -1,11 +1,10 @@
 /** `quoin restore` against three nodes, while an application uses a table and a queue. */
 import { createReadStream, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { RESTORE_FENCE_KEY, RESTORE_MARK_KEY } from '../../../src/base/restore-mark.js';
 import { findMoment } from '../../../src/cli/backup/archive.js';
-import { RestoreFence } from '../../../src/cli/backup/fence.js';
 import { run as runWithIo } from '../../../src/cli/run.js';
 import { type Bucket, open } from '../../../src/client/index.js';
 import { writeBackupFile } from '../../../src/embed/backup-file.js';
@@ -30,7 +29,11 @@ const abandon = (...words: string[]) => run(['restore', '--abandon', '--bucket',
 
 beforeAll(async () => {
   cluster = await createTestCluster({
-    buckets: ['later', 'streams'].map((name) => ({ name, keys: 'spread' })),
+    buckets: [
+      { name: 'later', keys: 'spread' },
+      { name: 'streams', keys: 'spread' },
+      { name: 'eventual', replication: 'quorum' },
+    ],
   });
 });
 afterAll(() => cluster.stop());
@@ -57,7 +60,7 @@ test('tables and queues reject writes through every node until an interrupted re
   }
   expect(await run(['cluster', 'status', '--check'])).toMatchObject({
     code: 1,
-    out: expect.stringMatching(/--abandon --bucket default.*not healthy: tables and queues of default/s),
+    out: expect.stringMatching(/--abandon --bucket default.*not healthy: the restore into default/s),
   });
   expect(await run(['restore', file])).toMatchObject({ code: 0, err: '' });
   expect((await run(['cluster', 'status'])).out).not.toContain('--abandon');
@@ -250,12 +253,38 @@ test('a restore that is abandoned while it runs writes no further batch', async 
   expect(await declare(cluster.bucket()).users.count()).toBe(0);
 });
 
-test('nodes that ignore the fence keep none, so abandoning after their update deletes nothing', async () => {
-  const probe = vi.spyOn(RestoreFence.prototype, 'isEnforced').mockResolvedValue(false);
-  onTestFinished(() => probe.mockRestore());
-  expect((await interrupt()).err).toContain('an earlier release');
-  await declare(cluster.bucket()).users.insert({ id: 4, mail: 'm4' });
-  expect((await abandon()).out).toContain('keeps its keys');
+test.each(['default', 'later', 'eventual'])(
+  'the status shows an unfinished restore into %s, and the way to keep the bucket as it is',
+  async (name) => {
+    await cluster.bucket('streams').set('saved', 'value');
+    await run(['backup', file]);
+    await run(
+      ['restore', '-', '--bucket', `streams=${name}`, '--replace'],
+      readFileSync(file).subarray(0, -10),
+    );
+    await cluster.bucket(name).set('saved', 'newer');
+    const keep = `restore --abandon --bucket ${name} --keep`;
+    const { code, out } = await run(['cluster', 'status', '--check']);
+    expect([code, out]).toEqual([1, expect.stringContaining(keep)]);
+    const resumed = await run(['restore', file, '--bucket', `streams=${name}`]);
+    expectFailure(resumed, 1, 'BUCKET_NOT_EMPTY');
+    expect(resumed.err).toMatch(/--overwrite.*--keep/s);
+    expect((await run(keep.split(' '))).out).toContain('keeps its keys');
+    await expect.poll(async () => (await run(['cluster', 'status'])).out).not.toContain('--abandon');
+    expect(await cluster.bucket(name).getText('saved')).toBe('newer');
+    expect((await run(['restore', file, '--bucket', `streams=${name}`, '--overwrite'])).code).toBe(0);
+    expect(await cluster.bucket(name).getText('saved')).toBe('value');
+  },
+);
+
+test('--overwrite sets rows back, but does not merge the backup with rows that it lacks', async () => {
+  const { users } = declare(cluster.bucket());
+  await users.insert({ id: 4, mail: 'm4' });
+  expectFailure(await run(['restore', file, '--overwrite']), 1, 'BUCKET_NOT_EMPTY');
+  await users.delete(4);
+  await users.delete(1);
+  expect(await run(['restore', file, '--overwrite'])).toMatchObject({ code: 0, err: '' });
+  expect(await users.check()).toMatchObject({ rows: 3, duplicates: 0, missing: 0 });
 });
 
 test('abandoning keeps the keys before the flush, and under the mark of an earlier release, which stops no writer', async () => {

@@ -9,11 +9,12 @@ import type { SeededRandom } from '../../../sim/env/random.js';
 import { bucketJson } from '../../../src/api/http/routes/buckets.js';
 import type { JsonObject } from '../../../src/base/encoding/json-values.js';
 import { invariant, QuoinError } from '../../../src/base/errors.js';
-import { describeRestoring } from '../../../src/base/restore-mark.js';
+import { RESTORE_RUNS_LEVEL } from '../../../src/base/restore-mark.js';
 import { Commands } from '../../../src/cli/clients/resp-commands.js';
 import type { RespValue } from '../../../src/client/transport/resp-reader.js';
 import type { CommandArgv } from '../../../src/client/transport/resp-transport.js';
 import { buildBucket, isRejection } from '../../../src/cluster/bucket-policy.js';
+import { levelTooLow } from '../../../src/commands/command-levels.js';
 import { parseBucket } from '../../../src/config/index.js';
 import { encodeBucket } from '../../../src/keyspace/bucket-codec.js';
 import { ErrorReply, type Reply } from '../../../src/keyspace/reply.js';
@@ -83,6 +84,8 @@ export class RestoreCluster {
       ordered: false,
       session: undefined,
     };
+    if (name === 'QUOIN.RESTORERUN' && this.store.level < RESTORE_RUNS_LEVEL)
+      return levelTooLow(request.definition, this.store.level);
     if (!needsChunking(request)) {
       const logged = { ...request, bucketId: bucket.id };
       const renewal = planFenceRenewal(this.store.machine, logged);
@@ -117,9 +120,7 @@ class ClusterCommands extends Commands {
 
   #run([name, ...words]: CommandArgv): Reply {
     const reply = this.#cluster.run(this.#bucket, String(name), ...words.map((word) => Buffer.from(word)));
-    if (reply instanceof ErrorReply && reply.text.endsWith(describeRestoring(this.#bucket)))
-      throw new QuoinError('RESTORING', reply.text);
-    if (reply instanceof ErrorReply) throw new Error(`${String(name)}: ${reply.text}`);
+    if (reply instanceof ErrorReply) throw new QuoinError(reply.code, reply.text);
     return reply;
   }
 

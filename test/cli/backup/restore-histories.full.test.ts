@@ -13,7 +13,7 @@ import type { JsonObject } from '../../../src/base/encoding/json-values.js';
 import { QuoinError } from '../../../src/base/errors.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { RESTORE_FENCE_KEY } from '../../../src/base/restore-mark.js';
+import { RESTORE_FENCE_KEY, RESTORE_RUNS_LEVEL } from '../../../src/base/restore-mark.js';
 import { findPolicyDifferences, toNewBucket } from '../../../src/cli/backup/policies.js';
 import { TransferProgress } from '../../../src/cli/backup/progress.js';
 import { type Restored, type RestoreOptions, restoreFile } from '../../../src/cli/backup/restoring.js';
@@ -166,11 +166,12 @@ test.each(HISTORIES)('a restored bucket reads as its source did: level %i, seed 
   const options = {
     buckets: [`source=${name}`],
     replaces: kind !== 'new' && kind !== 'interrupted',
+    overwrites: kind === 'interrupted' && level < RESTORE_RUNS_LEVEL,
     atMs: isArchive ? moment.atMs : undefined,
     isPiped: !isArchive && random.integer(2) === 0,
   };
   if (kind === 'interrupted') {
-    cluster.pipelinesLeft = 1 + random.integer(2);
+    cluster.pipelinesLeft = 1 + random.integer(4);
     await restore(cluster, path, options).then(deleteAll, (error: unknown) =>
       expect(error).toMatchObject({ code: 'UNREACHABLE' }),
     );
@@ -404,20 +405,15 @@ test('a rerun leaves no former key, wherever a restore with --replace was interr
   }
 });
 
-test('a restore fails if its bucket is flushed meanwhile, and warns if the nodes ignore its fence', async () => {
+test('a restore fails if its bucket is flushed meanwhile', async () => {
   const { cluster, path } = backUp((run) => run('set', 'saved', 'value'));
   cluster.createBucket({ name: 'target', keys: 'together' });
   const runCommand = cluster.run.bind(cluster);
-  vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) =>
-    name === 'XACK' ? runCommand(bucket, 'flushdb') : runCommand(bucket, name, ...words),
-  );
-  await expect(restore(cluster, path, {})).rejects.toThrow("bucket 'target' may be incomplete");
-  vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) =>
-    name === 'XACK' ? 0 : runCommand(bucket, name, ...words),
-  );
-  const warn = vi.fn();
-  await restore(cluster, path, { warn });
-  expect(warn).toHaveBeenCalledWith(expect.stringContaining('cannot hold back writers'));
+  vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) => {
+    if (String(words[0]) === 'saved') runCommand(bucket, 'flushdb');
+    return runCommand(bucket, name, ...words);
+  });
+  await expect(restore(cluster, path, {})).rejects.toThrow("bucket 'target' was flushed");
 });
 
 test('a pending entry becomes idle in a cluster whose time is behind that of the backup', async () => {

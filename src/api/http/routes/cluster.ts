@@ -211,7 +211,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
       ...gateway.warnings(),
       ...node.status.level.earlierReleases.warnings,
       ...node.status.level.credentials.warnings,
-      ...node.status.listFencedBuckets().map(describeRestoring),
+      ...node.status.listUnfinishedRestores().map(describeRestoring),
     ],
     certificateExpiresAt:
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),

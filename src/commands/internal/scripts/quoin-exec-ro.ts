@@ -15,6 +15,7 @@ import { ONE_KEY } from '../../shapes.js';
 import { LOCK_LOST, Locks } from '../locks.js';
 import { isRangeConditionMet, quoinCheckRange } from '../quoin-check-range.js';
 import { quoinVersion } from '../quoin-version.js';
+import { replyToFailedCondition } from '../restore/checks.js';
 import { type DecodedTransaction, parseTransaction } from '../transaction.js';
 import { collectReplies } from './quoin-exec.js';
 
@@ -30,11 +31,11 @@ function checkConditions(
 ): Reply | undefined {
   const { keyspace } = context;
   if (fencingToken !== undefined && !new Locks(context).isHeldBy(fencingToken)) return LOCK_LOST;
-  const areMet =
-    watched.every(({ key, version }) => (keyspace.find(key)?.version ?? 0) === version) &&
-    commands.every(
-      ({ commandId, args }) => commandId !== quoinCheckRange.id || isRangeConditionMet(keyspace, args),
-    );
+  const changed = watched.find(({ key, version }) => (keyspace.find(key)?.version ?? 0) !== version);
+  if (changed !== undefined) return replyToFailedCondition(context, changed);
+  const areMet = commands.every(
+    ({ commandId, args }) => commandId !== quoinCheckRange.id || isRangeConditionMet(keyspace, args),
+  );
   return areMet ? undefined : NULL_ARRAY;
 }
 

@@ -25,6 +25,7 @@ import { ONE_KEY } from '../../shapes.js';
 import { LOCK_LOST, Locks } from '../locks.js';
 import { quoinAtomic } from '../quoin-atomic.js';
 import { isRangeConditionMet, quoinCheckRange } from '../quoin-check-range.js';
+import { replyToFailedCondition } from '../restore/checks.js';
 import { type DecodedTransaction, parseTransaction } from '../transaction.js';
 import { quoinEval } from './quoin-eval.js';
 import { quoinEvalRo } from './quoin-eval-ro.js';
@@ -93,12 +94,13 @@ export const quoinExec = defineCommand({
     if (transaction instanceof ErrorReply) return transaction;
     const { fencingToken } = transaction;
     if (fencingToken !== undefined && !new Locks(context).isHeldBy(fencingToken)) return LOCK_LOST;
-    for (const { bucketId, key, version, absentSince } of transaction.watched) {
+    for (const watched of transaction.watched) {
+      const { bucketId, key, version, absentSince } = watched;
       const isUnchanged =
         absentSince === undefined
           ? control.getVersion(bucketId, key) === version
           : control.isAbsentSince(bucketId, key, absentSince);
-      if (!isUnchanged) return NULL_ARRAY;
+      if (!isUnchanged) return replyToFailedCondition(context, watched);
     }
     const { commands } = transaction;
     if (getLevel(context) >= getLevel(quoinCheckRange))
