@@ -54,6 +54,9 @@ export interface AttachmentOptions {
   readonly start: (lock: HeldLockFile) => Promise<EmbeddedNode>;
 }
 
+/** The socket has taken a connection, so its owner lives, but that is suspended or still starting. */
+class SilentOwnerError extends Error {}
+
 /** Resolves to a connection on which the node has responded, or to the reason why there is none. */
 function ping(route: SocketRoute, timeoutMs: number, signal: AbortSignal): Promise<Socket | Error> {
   return new Promise((resolve) => {
@@ -61,7 +64,10 @@ function ping(route: SocketRoute, timeoutMs: number, signal: AbortSignal): Promi
       route.socketPath === undefined ? route.createConnection() : connect({ path: route.socketPath });
     socket.setTimeout(timeoutMs);
     const forget = onAbort(signal, () => socket.destroy());
-    socket.on('error', resolve).on('timeout', () => socket.destroy());
+    socket.on('error', resolve).on('timeout', () => {
+      if (!socket.connecting) resolve(new SilentOwnerError('it does not respond'));
+      socket.destroy();
+    });
     socket.on('close', () => {
       forget();
       resolve(new Error('it does not respond'));
@@ -192,7 +198,9 @@ export class Attachment {
       const isDenied = systemCode(failure) === 'EACCES' && nowMs - changedAtMs >= YIELD_MS;
       const isLate = isDenied || nowMs - changedAtMs >= timeoutMs || (isTool && lock.isUnshared);
       const isDue = lock.holder === undefined || nowMs - triedAtMs >= LOCK_RETRY_MS;
-      if (isLate || (isDue && nowMs - startedAtMs >= yieldMs)) {
+      // Without the kernel's lock, only the socket tells a suspended owner in another container from a dead one.
+      const isOwnerAlive = failure instanceof SilentOwnerError || systemCode(failure) === 'EAGAIN';
+      if (!isOwnerAlive && (isLate || (isDue && nowMs - startedAtMs >= yieldMs))) {
         triedAtMs = nowMs;
         if (await this.#tryOwning()) return;
       }
@@ -239,7 +247,7 @@ export class Attachment {
   async #startNode(lock: TakenLock): Promise<EmbeddedNode> {
     if (lock.weakness !== undefined)
       warn(
-        `${this.#options.directory} is guarded by its file LOCK alone, so a process in another container could take it over while this one is suspended: ${lock.weakness}`,
+        `${this.#options.directory} is guarded by its file LOCK alone, so a process in another container that does not share it could take it over while this one is suspended: ${lock.weakness}`,
       );
     return await startHoldingLock(lock, (held) => {
       // The path may have changed during the wait for the lock.

@@ -114,6 +114,22 @@ test('a suspended holder is replaced from another mount, and stops writing when 
   expect([0, 1]).toContain((await readCount(directory, 'next')) - countAcknowledged(next));
 });
 
+test('a suspended owner whose socket is open is not replaced, although no lock of the kernel guards it', async () => {
+  const directory = join(newDirectory(), 'data');
+  const owner = await startWriter(directory, 'count', { SHARED: 'true' });
+  process.kill(owner.pid, 'SIGSTOP');
+  const newcomer = await run(
+    `import { open } from 'quoin';
+    console.log(await open(process.env.DIRECTORY, { timeoutMs: 1000 }).then(() => 'opened', ({ code }) => code));
+    process.exit();`,
+    { DIRECTORY: directory, ...behindMount() },
+  );
+  await end(newcomer);
+  process.kill(owner.pid, 'SIGCONT');
+  expect(newcomer.output()).toBe('DIRECTORY_IN_USE\n');
+  await awaitProgress(owner);
+});
+
 test('the owner and an attached process of a deleted directory do not write to the new store', async () => {
   const directory = join(newDirectory(), 'data');
   const shared = { SHARED: 'true' };
