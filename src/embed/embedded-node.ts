@@ -56,7 +56,7 @@ import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './p
 import { startNodeWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';
 import { toThreadSocket } from './thread-socket.js';
-import { toQuoinError } from './worker-failure.js';
+import { fromFailure } from './worker-failure.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';
 
 /** A node that is told to stop hands leadership over and closes its files, which takes far less time than this. */
@@ -508,7 +508,7 @@ export class EmbeddedNode implements Store {
         return;
       case 'failed':
         this.#hasReportedExit = true;
-        this.#fail(toQuoinError(message.error));
+        this.#fail(fromFailure(message.error));
         return;
       case 'stopped':
         this.#hasReportedExit = true;
@@ -518,7 +518,7 @@ export class EmbeddedNode implements Store {
 
   readonly #responses: ResponseVisitor = {
     value: (id, value) => this.#settle(id)?.resolve(value),
-    error: (id, failure) => this.#settle(id)?.reject(toQuoinError(failure)),
+    error: (id, failure) => this.#settle(id)?.reject(fromFailure(failure)),
   };
 
   #settle(id: number): PendingCall | undefined {

@@ -11,7 +11,7 @@ export function toFailure(thrown: unknown): WorkerFailure {
   return { code: error.code, message: error.message, remedy: error.remedy, causeCode };
 }
 
-export function toQuoinError({ code, message, remedy, causeCode }: WorkerFailure): QuoinError {
+export function fromFailure({ code, message, remedy, causeCode }: WorkerFailure): QuoinError {
   if (causeCode === undefined) return new QuoinError(code, message, { remedy });
   return new QuoinError(code, message, {
     remedy,
