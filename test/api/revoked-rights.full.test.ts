@@ -33,7 +33,7 @@ beforeAll(async () => {
     const text = `
 node: { id: n${number + 1}, dataDir: ${join(directory, String(number))} }
 listen: { resp: '127.0.0.1:${resp}', http: '127.0.0.1:${http}', grpc: '127.0.0.1:${grpc}' }
-cluster: { join: [${peers}] }`;
+cluster: { join: [${peers}], secret: the-secret-of-these-nodes }`;
     nodes.push(await serveNode(parseConfiguration(text, 'test'), SILENT_LOGGER));
   }
   await vi.waitUntil(() => nodes.every(({ node }) => node.status.ready()), DEADLINE);
