@@ -107,7 +107,8 @@ class LoadRun {
   async run(): Promise<LoadResult> {
     const { clients, ratePerSecond, durationMs, route, bucket } = this.#options;
     const timers: NodeJS.Timeout[] = [];
-    if (route !== undefined) this.#targets = await fetchRoutedTargets(this.#targets[0]!, route, bucket);
+    if (route !== undefined)
+      this.#targets = await fetchRoutedTargets(this.#targets[0]!, route, bucket, this.#options.login);
     try {
       for (let client = 0; client < clients; client++)
         this.#connections[client] = await this.#connect(client, client);
@@ -131,31 +132,45 @@ class LoadRun {
     }
   }
 
-  /** Connects a client to one of the nodes, and selects its bucket. */
+  /** Connects a client to one of the nodes, logs in, and selects its bucket. */
   async #connect(client: number, node: number): Promise<LoadConnection> {
-    const { bucket, route } = this.#options;
+    const { bucket, route, login } = this.#options;
     const target = this.#targets[node % this.#targets.length]!;
-    let selected: ((error?: Error) => void) | undefined;
+    let onSetUp: ((isError: boolean, closing?: Error) => void) | undefined;
     const connection = await LoadConnection.open(target.host, target.port, {
       onReply: (tag, isError) => {
         if (tag >= 0) this.#onReply(client, connection, tag, isError);
-        else if (isError) selected?.(unknownBucket(bucket));
-        else selected?.();
+        else onSetUp?.(isError);
       },
       onClose: (pending, reason) => {
         const error = new QuoinError(
           'UNREACHABLE',
           `${target.host}:${target.port}: ${reason}, ${pending} requests unanswered`,
         );
-        selected?.(error);
+        onSetUp?.(true, error);
         this.#onClose(client, node, connection, error);
       },
     });
-    if (bucket !== undefined)
-      await new Promise<void>((resolve, reject) => {
-        selected = (error) => (error === undefined ? resolve() : reject(error));
-        connection.send(encodeRequest(['SELECT', bucket]), [-1]);
+    const setUp = (request: readonly string[], createError: () => Error): Promise<void> =>
+      new Promise<void>((resolve, reject) => {
+        onSetUp = (isError, closing) => (isError ? reject(closing ?? createError()) : resolve());
+        connection.send(encodeRequest(request), [-1]);
+      }).catch((error: unknown) => {
+        connection.close();
+        throw error;
       });
+    if (login !== undefined && login.password !== '') {
+      const user = login.username || 'default';
+      await setUp(
+        ['AUTH', user, login.password],
+        () =>
+          new QuoinError(
+            'NOT_AUTHENTICATED',
+            `${target.host}:${target.port} does not accept the login of '${user}'`,
+          ),
+      );
+    }
+    if (bucket !== undefined) await setUp(['SELECT', bucket], () => unknownBucket(bucket));
     if (route === 'members') connection.send(encodeRequest(['READONLY']), [-1]);
     return connection;
   }

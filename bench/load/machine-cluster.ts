@@ -9,7 +9,7 @@ import { asError, QuoinError } from '../../src/base/errors.js';
 import { formatAddress, type HostAndPort } from '../../src/base/network/address.js';
 import { SupervisorClient, type SupervisorReport } from '../../src/cli/supervisor/client.js';
 import { isServing } from '../../src/cli/up/probe.js';
-import type { Login } from '../../src/client/transport/login.js';
+import { ANONYMOUS_LOGIN, type Login, loginHeaders } from '../../src/client/transport/login.js';
 import { computeLoadResult, type LoadResult, type SecondFigures } from './generator.js';
 import type { Target } from './routes.js';
 import { LoadStatistics } from './statistics.js';
@@ -38,6 +38,8 @@ export interface Machines {
   readonly login: Login;
   /** Redis port of the first node. HTTP and gRPC use the ports 1000 and 2000 above. */
   readonly basePort: number;
+  /** Whether the benchmark has started its one supervisor itself, on loopback. The nodes then have no user. */
+  readonly isPrivate?: boolean;
 }
 
 export interface ClusterNode {
@@ -59,6 +61,9 @@ export interface MachinesLoad {
 
 export class MachineCluster {
   readonly nodes: readonly ClusterNode[];
+  /** The user that is made for this run. */
+  readonly login: Login;
+  readonly #secret = randomBytes(32).toString('hex');
   readonly #name = `bench-${randomBytes(4).toString('hex')}`;
   readonly #supervisors: readonly SupervisorClient[];
   readonly #plans: readonly PlannedNode[];
@@ -71,6 +76,10 @@ export class MachineCluster {
     this.#supervisors = supervisors.map(
       ({ host, port }) => new SupervisorClient(formatAddress(host, port), login),
     );
+    this.login =
+      machines.isPrivate === true
+        ? ANONYMOUS_LOGIN
+        : { username: 'bench', password: randomBytes(24).toString('hex') };
     this.#plans = plans;
     this.#say = say;
     this.nodes = plans.map(({ machine }, index) => {
@@ -92,6 +101,8 @@ export class MachineCluster {
     this.#isStarted = true;
     this.#say(`starting ${this.nodes.length} nodes`);
     const join = this.nodes.map(({ grpc }) => grpc);
+    const { username, password } = this.login;
+    const security = { users: [{ name: username, password, rules: '~* &* +@all' }] };
     await this.#eachNode((node, index) => {
       const { node: own, cluster, ...settings } = this.#plans[index]!.settings?.(this.nodes) ?? {};
       const listen = {
@@ -103,7 +114,8 @@ export class MachineCluster {
         node: { id: node.id, ...own },
         listen,
         advertise: node.resp.host,
-        cluster: { name: this.#name, join, ...cluster },
+        cluster: { name: this.#name, join, secret: this.#secret, ...cluster },
+        ...(password === '' ? {} : { security }),
         ...settings,
       };
       return this.#getSupervisor(node).start(stringify(configuration));
@@ -131,12 +143,14 @@ export class MachineCluster {
       loading.map((supervisor, index) => {
         const args = Object.entries<string | number | true>({
           ...options,
+          user: this.login.username,
           clients: Math.floor((clients + index) / loading.length),
           part: `${index + 1}/${loading.length}`,
         });
         return supervisor.startLoad(
           this.#name,
           args.map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`)),
+          this.login.password,
         );
       }),
     );
@@ -177,6 +191,7 @@ export class MachineCluster {
     const values = await this.#eachNode(async ({ http }) => {
       try {
         const response = await fetch(`http://${http}/metrics`, {
+          headers: loginHeaders(this.login),
           signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
         });
         const [, value] =

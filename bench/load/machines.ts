@@ -57,7 +57,7 @@ export async function runOnMachines(command: LoadCommand, progress: Progress): P
   try {
     await cluster.start();
     const targets = cluster.nodes.map(({ resp }) => resp);
-    if (command.fills) await fill({ ...command, targets }, progress);
+    if (command.fills) await fill({ ...command, targets, login: cluster.login }, progress);
     return await cluster.load({
       clients: command.clients * supervisors.length,
       options: optionsFor(command, cluster.nodes),

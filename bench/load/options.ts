@@ -2,6 +2,7 @@
 import { parseArgs } from 'node:util';
 import { type HostAndPort, parseAddress } from '../../src/base/network/address.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../src/client/discovery/url-credentials.js';
+import { ANONYMOUS_LOGIN, type Login, parseUrlLogin } from '../../src/client/transport/login.js';
 import { parseDurationMs } from '../../src/config/units.js';
 import { ROUTES, type Route, type Target } from './routes.js';
 import { DISTRIBUTIONS, type Mix, YCSB_VALUE_BYTES, YCSB_WORKLOADS } from './workload.js';
@@ -11,6 +12,8 @@ const YCSB_LETTERS = Object.keys(YCSB_WORKLOADS) as (keyof typeof YCSB_WORKLOADS
 export interface LoadOptions {
   /** Clients are spread evenly over these. */
   readonly targets: readonly Target[];
+  /** The login at the nodes. Absent: none. */
+  readonly login?: Login | undefined;
   /** Routes each request to a node that has the key, instead of to any node. */
   readonly route?: Route | undefined;
   /** SELECTed at the start; undefined: the default bucket. */
@@ -58,7 +61,7 @@ export const LOAD_USAGE = `Usage: quoin bench [options]
 
 Loads a running cluster and prints rate and latency.
 
-  --url URLS          redis://host:port, several separated by commas (default QUOIN_URL, else redis://127.0.0.1:7001)
+  --url URLS          redis://[user@]host:port, several separated by commas (default QUOIN_URL, else redis://127.0.0.1:7001)
   --route NODES       leaders: each client asks the leader of a group for its keys, as clients of Redis Cluster do;
                       members: any member of the group, which answers reads itself (default: any node for any key)
   --bucket NAME       bucket to use (default: default)
@@ -78,8 +81,8 @@ Loads a running cluster and prints rate and latency.
   --on ADDRESSES      supervisors, host:port with commas: starts a node on the machine of each, loads them from there
                       for --duration (default 10s), and removes them (see quoin supervisor --help)
   --base-port N       Redis port of the first node that --on starts (default 7001)
-  --user NAME         user of the supervisors, with the password in QUOIN_PASSWORD
-  --ca FILE           their CA certificate, if they use TLS (or QUOIN_CA)
+  --user NAME         user of the nodes or, with --on, of the supervisors; the password is in QUOIN_PASSWORD
+  --ca FILE           the CA certificate of the supervisors, if they use TLS (or QUOIN_CA)
   --json              one line of JSON, without a line for each second before it
 
 Example: quoin bench --url redis://127.0.0.1:7001 --clients 256 --pipeline 16 --read-ratio 0.9`;
@@ -127,7 +130,7 @@ export function parseSupervisors(text: string): HostAndPort[] {
   });
 }
 
-function target(text: string): Target {
+function parseUrl(text: string): URL {
   if (isLoginCut(text)) throw new UsageError(`--url: ${ENCODED_LOGIN}`);
   let url: URL;
   try {
@@ -137,6 +140,18 @@ function target(text: string): Target {
   }
   if (url.protocol !== 'redis:' || url.hostname === '')
     throw new UsageError(`--url must be redis://host:port, not '${withoutLogin(text)}'`);
+  return url;
+}
+
+/** The login is that of the first URL with one, completed by `--user` and `QUOIN_PASSWORD`. */
+function chooseLogin(urls: readonly URL[], user = '', givenPassword = ''): Login {
+  const { username, password } =
+    urls.map(parseUrlLogin).find((login) => login.username !== '' || login.password !== '') ??
+    ANONYMOUS_LOGIN;
+  return { username: user || username, password: password || givenPassword };
+}
+
+function toTarget(url: URL): Target {
   return { host: url.hostname, port: url.port === '' ? 7001 : Number(url.port) };
 }
 
@@ -201,9 +216,10 @@ export function parseLoadOptions(
   if (on !== undefined)
     for (const other of ['url', 'requests', 'part'])
       if (text(other) !== undefined) throw new UsageError(`--${other} and --on cannot be given together`);
-  const urls = text('url') ?? environment.QUOIN_URL ?? 'redis://127.0.0.1:7001';
+  const urls = (text('url') ?? environment.QUOIN_URL ?? 'redis://127.0.0.1:7001').split(',').map(parseUrl);
   return {
-    targets: urls.split(',').map(target),
+    targets: urls.map(toTarget),
+    login: chooseLogin(urls, text('user'), environment.QUOIN_PASSWORD),
     route: parseChoice('route', text('route'), ROUTES),
     bucket: text('bucket'),
     clients: parseInteger('clients', text('clients'), 50, 1),

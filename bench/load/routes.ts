@@ -6,7 +6,7 @@ import { SLOT_COUNT } from '../../src/base/slots.js';
 import { createOtherClusterError } from '../../src/client/discovery/node-identity.js';
 import { checkClusterId, fetchNodeInfo } from '../../src/client/discovery/seeds.js';
 import { detectTunnel } from '../../src/client/discovery/tunnels.js';
-import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
+import { ANONYMOUS_LOGIN, authenticateConnection, type Login } from '../../src/client/transport/login.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { RespError, type RespValue } from '../../src/client/transport/resp-reader.js';
 
@@ -29,15 +29,31 @@ const TIMEOUT_MS = 10_000;
 export const unknownBucket = (bucket: string | undefined): QuoinError =>
   new QuoinError('UNKNOWN_BUCKET', `the server has no bucket '${bucket}'`);
 
+async function connectAndLogIn({ host, port }: Target, login: Login): Promise<RespClient> {
+  const client = await RespClient.connect({ host, port, timeoutMs: TIMEOUT_MS });
+  try {
+    await authenticateConnection(client, login);
+    return client;
+  } catch (error) {
+    client.close();
+    throw error;
+  }
+}
+
 /** From here, the addresses in a slot map may lead to another cluster, whose keys the load would overwrite. */
-async function checkTargets(seed: RespClient, seedNode: Target, targets: readonly Target[]): Promise<void> {
+async function checkTargets(
+  seed: RespClient,
+  seedNode: Target,
+  targets: readonly Target[],
+  login: Login,
+): Promise<void> {
   const known = await fetchNodeInfo(seed);
-  const isBehindTunnel = await detectTunnel(known, ANONYMOUS_LOGIN);
+  const isBehindTunnel = await detectTunnel(known, login);
   for (const { host, port } of targets) {
     if (host === seedNode.host && port === seedNode.port) continue;
     const address = formatAddress(host, port);
     if (isBehindTunnel && isLoopbackHost(host)) throw createOtherClusterError(address);
-    const client = await RespClient.connect({ host, port, timeoutMs: TIMEOUT_MS });
+    const client = await connectAndLogIn({ host, port }, login);
     await checkClusterId(client, address, known.clusterId).finally(() => client.close());
   }
 }
@@ -47,8 +63,9 @@ export async function fetchRoutedTargets(
   seedNode: Target,
   route: Route,
   bucket?: string,
+  login = ANONYMOUS_LOGIN,
 ): Promise<readonly RoutedTarget[]> {
-  const client = await RespClient.connect({ ...seedNode, timeoutMs: TIMEOUT_MS });
+  const client = await connectAndLogIn(seedNode, login);
   try {
     if (bucket !== undefined)
       await client.command('SELECT', bucket).catch((error: unknown) => {
@@ -68,7 +85,7 @@ export async function fetchRoutedTargets(
         target.slots.fill(1, Number(first), Number(last) + 1);
         targets.set(name, target);
       }
-    await checkTargets(client, seedNode, [...targets.values()]);
+    await checkTargets(client, seedNode, [...targets.values()], login);
     return [...targets.values()];
   } finally {
     client.close();

@@ -34,7 +34,7 @@ async function startLocalMachine(
   try {
     const line = await supervisor.line((text) => text.startsWith('{"ready":true'), START_TIMEOUT_MS);
     const { grpc } = JSON.parse(line) as { readonly grpc: string };
-    return { supervisors: [parseAddress(grpc)!], login: ANONYMOUS_LOGIN, basePort, stop };
+    return { supervisors: [parseAddress(grpc)!], login: ANONYMOUS_LOGIN, basePort, isPrivate: true, stop };
   } catch (error) {
     await stop();
     throw error;

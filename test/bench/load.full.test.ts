@@ -239,6 +239,14 @@ describe('options of the load generator', () => {
     ]);
   });
 
+  test.each([
+    [['--url', 'redis://app:a%2Fb@a:1,redis://b:2'], { username: 'app', password: 'a/b' }],
+    [['--url', 'redis://app@a:1'], { username: 'app', password: 'from the variable' }],
+    [['--user', 'app'], { username: 'app', password: 'from the variable' }],
+  ])('%j logs in as %j', (args, login) => {
+    expect(parseLoadOptions(args, { QUOIN_PASSWORD: 'from the variable' })?.login).toEqual(login);
+  });
+
   test('the URL comes from the environment when none is given', () => {
     expect(parseLoadOptions([], { QUOIN_URL: 'redis://c:3' })?.targets).toEqual([{ host: 'c', port: 3 }]);
   });

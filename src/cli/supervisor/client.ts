@@ -71,8 +71,8 @@ export class SupervisorClient {
     return (await this.#call<NodeList>('List', {})).nodes;
   }
 
-  async startLoad(id: string, options: readonly string[]): Promise<void> {
-    await this.#call('StartLoad', { id, options });
+  async startLoad(id: string, options: readonly string[], password = ''): Promise<void> {
+    await this.#call('StartLoad', { id, options, password });
   }
 
   stopLoad(id: string): Promise<LoadReport> {

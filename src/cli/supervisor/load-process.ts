@@ -33,12 +33,13 @@ export class LoadProcess {
   #progress: LoadProgress = { seconds: 0, measured: [] };
   #problem = '';
 
-  constructor(id: string, options: readonly string[]) {
+  constructor(id: string, options: readonly string[], password: string) {
     this.id = id;
     // `--supervised` comes first, so that no option can select another benchmark.
     const args = ['bench', '--supervised', ...options];
     this.#child = spawn(process.execPath, [...process.execArgv, entryPath(), ...args], {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      env: { ...process.env, QUOIN_PASSWORD: password },
       serialization: 'advanced',
     });
     this.#child.stderr?.on('data', (chunk: Buffer) => {

@@ -20,6 +20,7 @@ const MAX_LOADS = 64;
 
 interface SupervisedNode {
   readonly layout: NodeLayout;
+  readonly variables: Readonly<Record<string, string>>;
   readonly served: ServedCommands;
   restarts: number;
 }
@@ -36,7 +37,7 @@ export class Supervisor {
     this.#directory = directory;
     this.#print = print;
     this.#processes = new NodeProcessPool(
-      (node) => new NodeProcess(node),
+      (node) => new NodeProcess(node, [], 1, this.#nodes.get(node.id)?.variables),
       (child, backoffMs) => this.#onDeath(child, backoffMs),
     );
   }
@@ -78,7 +79,15 @@ export class Supervisor {
     return { nodes: [...this.#nodes.values()].map((node) => this.#describe(node)) };
   }
 
-  startLoad({ id, options }: { readonly id: string; readonly options: readonly string[] }): object {
+  startLoad({
+    id,
+    options,
+    password,
+  }: {
+    readonly id: string;
+    readonly options: readonly string[];
+    readonly password: string;
+  }): object {
     if (id === '') throw new QuoinError('WRONG_ARGUMENTS', 'a load needs an id');
     if (this.#loads.has(id))
       throw new QuoinError('WRONG_ARGUMENTS', `there is a load '${id}' already`, {
@@ -86,7 +95,7 @@ export class Supervisor {
       });
     if (this.#loads.size >= MAX_LOADS)
       throw new QuoinError('OVERLOADED', `${MAX_LOADS} loads run on this machine already`);
-    this.#loads.set(id, new LoadProcess(id, options));
+    this.#loads.set(id, new LoadProcess(id, options, password));
     this.#print(`load ${id} started`);
     return {};
   }
@@ -152,7 +161,7 @@ export class Supervisor {
     } catch (cause) {
       throw new QuoinError('CONFIG_INVALID', asError(cause).message, { cause });
     }
-    const { node, listen } = checkConfiguration(document, 'configuration');
+    const { node, listen, cluster, security } = checkConfiguration(document, 'configuration');
     const { id, roles } = node;
     this.#checkEnded(id);
     const directory = this.#getNodeDirectory(id);
@@ -166,7 +175,11 @@ export class Supervisor {
     const { resp, http, grpc } = listen;
     const paths = { dir, configurationPath, logPath: join(directory, 'node.log') };
     const layout = { id, roles, spare: node.spare === true, resp, http, grpc, ...paths };
-    return { layout, served: new ServedCommands(http), restarts: 0 };
+    const { name: username = '', password = '' } =
+      security?.users?.find((user) => user.password !== undefined) ?? {};
+    // A variable of this machine would override the secret that the node shares with those on other machines.
+    const variables = cluster.secrets === undefined ? {} : { QUOIN_CLUSTER_SECRET: '' };
+    return { layout, variables, served: new ServedCommands(http, { username, password }), restarts: 0 };
   }
 
   #describe({ layout: { id, resp, http, grpc }, served, restarts }: SupervisedNode) {

@@ -167,12 +167,18 @@ export class NodeProcess extends SpawnedNode {
   readonly layout: NodeLayout;
 
   /** `overrides` are `key=value` texts for the node's configuration. */
-  constructor(layout: NodeLayout, overrides: readonly string[] = [], nodeCount = 1) {
+  constructor(
+    layout: NodeLayout,
+    overrides: readonly string[] = [],
+    nodeCount = 1,
+    variables?: Readonly<Record<string, string>>,
+  ) {
     const settings = overrides.length > 0 ? ['--set', ...overrides] : [];
     super(
       ['start', '--config', layout.configurationPath, ...settings],
       { path: layout.logPath },
       { configuredBytes: readConfiguredMemory(layout, overrides), nodeCount },
+      variables,
     );
     this.layout = layout;
   }

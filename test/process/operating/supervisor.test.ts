@@ -87,6 +87,18 @@ test('a supervisor restarts a crashed node, leaves a killed one down, and counts
   await expect(supervisor.kill('n1')).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
+test('bench --on loads its cluster as a user of its own, and other clients are refused', async () => {
+  const supervisor = await startSupervisor('one', ['--listen', '127.0.0.1:0']);
+  const base = await freeBasePort(quoinPortOffsets(1));
+  const load = `--base-port ${base} --ycsb a --keys 20 --clients 2 --rate 50 --route leaders --duration 2s`;
+  const bench = new QuoinProcess(['bench', '--on', supervisor, ...load.split(' ')]);
+  onTestFinished(() => bench.signal('SIGTERM'));
+  await waitFor('the load', TIMEOUT_MS, () => bench.stderr.includes('the load begins') || bench.exit);
+  expect((await fetch(`http://127.0.0.1:${base + 1000}/v1/kv/default/key`)).status, bench.stderr).toBe(401);
+  expect(await bench.end(), bench.stderr).toMatchObject({ code: 0 });
+  expect(bench.stdout).toMatch(/ 0 errors\).*the nodes have served [1-9]/s);
+});
+
 test('a multi-host benchmark needs a permitted user, then loads a cluster from all hosts and cleans up', async () => {
   const hosts = await Hosts.start(3);
   onTestFinished(() => hosts.stop());
