@@ -1,5 +1,5 @@
 # Three nodes: kubectl apply --filename deploy/kubernetes/quoin.yaml
-# Put your image and your storage in. Without users and TLS (docs/operate/security.md) every pod of the cluster may do everything.
+# Put your image and your storage in, and create the Secret `quoin` first (docs/operate/kubernetes.md). No pod starts without it.
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: quoin }
@@ -59,6 +59,7 @@ spec:
   template:
     metadata:
       labels: { app: quoin }
+      # Prometheus must log in, as deploy/prometheus/prometheus.yaml shows.
       annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '8001' }
     spec:
       terminationGracePeriodSeconds: 60
@@ -89,6 +90,10 @@ spec:
             - { name: QUOIN_FOUNDING, value: all }
             # This is `listen.sentinel` (docs/start/failover.md), as a variable for the same reason.
             - { name: QUOIN_SENTINEL, value: '0.0.0.0:26379' }
+            # The nodes prove this secret to each other. It is `cluster.secret`, as a variable because Quoin 0.9 refuses the key.
+            - { name: QUOIN_CLUSTER_SECRET, valueFrom: { secretKeyRef: { name: quoin, key: cluster-secret } } }
+            - { name: QUOIN_ADMIN_PASSWORD, valueFrom: { secretKeyRef: { name: quoin, key: admin-password } } }
+            - { name: QUOIN_PROMETHEUS_PASSWORD, valueFrom: { secretKeyRef: { name: quoin, key: prometheus-password } } }
           args:
             - start
             - --restart
@@ -98,6 +103,11 @@ spec:
             - advertise=$(POD).quoin.$(NAMESPACE).svc
             # Only the first nodes. A further one, after `kubectl scale`, joins their cluster.
             - cluster.join=quoin-0.quoin.$(NAMESPACE).svc:9001,quoin-1.quoin.$(NAMESPACE).svc:9001,quoin-2.quoin.$(NAMESPACE).svc:9001
+            # The node replaces these variables itself, so no password is on a command line.
+            - >-
+              security.users=[
+              { name: admin, password: "${QUOIN_ADMIN_PASSWORD}", rules: "~* &* +@all" },
+              { name: prometheus, password: "${QUOIN_PROMETHEUS_PASSWORD}", rules: "+info %R~queue:*" }]
           ports:
             - { name: resp, containerPort: 7001 }
             - { name: http, containerPort: 8001 }

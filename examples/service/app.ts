@@ -22,6 +22,8 @@ interface Settings {
   /** It needs a Redis port, for BullMQ. */
   readonly store: Store;
   readonly secret: string;
+  /** For BullMQ, which connects to the node as any Redis client does. */
+  readonly login?: { readonly username: string; readonly password: string } | undefined;
   readonly logger?: FastifyServerOptions['logger'];
 }
 
@@ -53,12 +55,12 @@ async function followOpenOrders(changes: Changes, open: Set<string>): Promise<vo
   }
 }
 
-export async function createApp({ store, secret, logger = false }: Settings) {
+export async function createApp({ store, secret, login, logger = false }: Settings) {
   const app = Fastify({ logger });
   const report = (error: unknown) => app.log.error(error);
   const shop = store.bucket('shop');
 
-  const connection = { url: store.url };
+  const connection = { url: store.url, ...login };
   const queue = new Queue('orders', { connection }).on('error', report);
   const enqueue = (id: string) =>
     queue.add('ship', { id }, { jobId: `order-${id}`, removeOnComplete: true, removeOnFail: true });

@@ -12,11 +12,17 @@ const {
   PORT: port = 3000,
   DASHBOARD_PORT: httpPort = 0,
 } = process.env;
-const { SESSION_SECRET: secret = 'for trying out only, never in production' } = process.env;
+const { SESSION_SECRET: givenSecret, QUOIN_ADMIN_PASSWORD: password } = process.env;
+if (!/^(127\.[\d.]+|localhost)$/.test(host) && !(givenSecret && password))
+  throw new Error(`other machines can reach ${host}, so set SESSION_SECRET and QUOIN_ADMIN_PASSWORD`);
+const secret = givenSecret ?? 'for trying out only, never in production';
+const login = password === undefined ? undefined : { username: 'admin', password };
 
 async function openStore(): Promise<Store> {
   const listen = { resp: `${host}:0`, http: `${host}:${httpPort}`, grpc: `${host}:${peerPort}` };
-  const options = { listen, cluster: { join: join?.split(',') }, buckets };
+  // The node reads QUOIN_CLUSTER_SECRET itself.
+  const users = login ? [{ name: login.username, password: login.password, rules: '~* &* +@all' }] : [];
+  const options = { listen, cluster: { join: join?.split(',') }, security: { users }, buckets };
   // A fixed few instances of a cluster have an id and hold the data. All others only coordinate, and may be killed at any time.
   const store =
     id !== undefined || join === undefined
@@ -27,7 +33,7 @@ async function openStore(): Promise<Store> {
 }
 
 await using store = await openStore();
-const app = await createApp({ store, secret, logger: { level: 'warn' } });
+const app = await createApp({ store, secret, login, logger: { level: 'warn' } });
 try {
   const address = await app.listen({ host, port: Number(port) });
   const signals = [once(process, 'SIGTERM'), once(process, 'SIGINT')];

@@ -5,7 +5,7 @@
  */
 import * as z from 'zod';
 
-/** Whoever has recorded a proof can try secrets offline. */
+/** An eavesdropper that has recorded a proof can try secrets offline. */
 const MIN_LENGTH = 8;
 /** A change needs two. A peer's proof is compared with each. */
 const MAX_SECRETS = 8;

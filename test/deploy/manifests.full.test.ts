@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { StatefulSet } from 'kubernetes-models/apps/v1';
 import { PodDisruptionBudget } from 'kubernetes-models/policy/v1';
 import { ConfigMap, Service } from 'kubernetes-models/v1';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
 import { LAST_RELEASE, type Release, unpackRelease } from '../../bench/support/releases.js';
 import { waitFor } from '../../bench/support/wait.js';
@@ -21,6 +21,7 @@ import {
   kubernetesCommands,
   kubernetesObjects,
   type NodeCommand,
+  SECRETS,
   unitCommand,
 } from '../support/manifests.js';
 import { NodeWorld } from '../support/nodes/nodes.js';
@@ -36,10 +37,15 @@ function configurationOf({ words, environment, configuration = '' }: NodeCommand
   expect(words.slice(0, 2)).toEqual(['start', '--restart']);
   const afterSet = words.slice(words.indexOf('--set') + 1);
   const end = afterSet.findIndex((word) => word.startsWith('--'));
-  return parseConfiguration(configuration, 'manifest', [
-    ...readVariableOverrides(environment),
-    ...(end < 0 ? afterSet : afterSet.slice(0, end)),
-  ]);
+  for (const [name, value] of Object.entries(environment)) vi.stubEnv(name, value);
+  try {
+    return parseConfiguration(configuration, 'manifest', [
+      ...readVariableOverrides(environment),
+      ...(end < 0 ? afterSet : afterSet.slice(0, end)),
+    ]);
+  } finally {
+    vi.unstubAllEnvs();
+  }
 }
 
 /** Checks that the initial nodes refer to each other by their advertised names. */
@@ -93,6 +99,26 @@ test('each service of the compose file announces the ports that it has on the ho
 test('no node of a manifest forms a cluster without all first nodes', () => {
   for (const { environment } of [...kubernetesCommands(), ...composeCommands(), unitCommand('n1')])
     expect(environment.QUOIN_FOUNDING).toBe('all');
+});
+
+test('each node of a manifest has the secret and users with passwords, none of which is on its command line', () => {
+  for (const command of [...kubernetesCommands(), ...composeCommands()]) {
+    const { cluster, security } = configurationOf(command);
+    expect(cluster.secrets).toEqual([SECRETS.QUOIN_CLUSTER_SECRET]);
+    expect(security).toEqual({
+      users: [
+        { name: 'admin', password: SECRETS.QUOIN_ADMIN_PASSWORD, rules: '~* &* +@all' },
+        { name: 'prometheus', password: SECRETS.QUOIN_PROMETHEUS_PASSWORD, rules: '+info %R~queue:*' },
+      ],
+    });
+    for (const secret of Object.values(SECRETS)) expect(command.words.join(' ')).not.toContain(secret);
+  }
+});
+
+test('the image has no user and no secret, and does not trust its network', () => {
+  const { cluster, security } = parseConfiguration(deployed('docker/quoin.yaml'), 'image', ['advertise=n1']);
+  expect([cluster.secrets, security]).toEqual([undefined, undefined]);
+  expect(deployed('docker/Dockerfile')).not.toMatch(/^(ENV|ARG) /m);
 });
 
 describe('systemd', () => {

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { createClient, createSentinel } from 'redis';
-import { connection, sentinels } from './sentinel-options.mjs';
+import { connection, password, sentinels, username } from './sentinel-options.mjs';
 
 const PROXY_URL = 'redis://127.0.0.1:6379';
 /** A job whose delivery is lost returns when its lock has expired. With BullMQ's defaults that takes a minute. */
@@ -16,8 +16,13 @@ const client = createSentinel({
   name: 'mymaster',
   sentinelRootNodes: sentinels,
   scanInterval: 30_000,
-  sentinelClientOptions: { pingInterval: 250, socket: { connectTimeout: 1000, socketTimeout: 1000 } },
-  nodeClientOptions: { socket: { connectTimeout: 1000 } },
+  sentinelClientOptions: {
+    username,
+    password,
+    pingInterval: 250,
+    socket: { connectTimeout: 1000, socketTimeout: 1000 },
+  },
+  nodeClientOptions: { username, password, socket: { connectTimeout: 1000 } },
 });
 
 const report = (event) => console.log(JSON.stringify({ ...event, atMs: Date.now() }));
@@ -72,9 +77,10 @@ async function runNodeRedis(route, redis) {
 
 const CLIENTS = {
   'BullMQ/Sentinel': () => runBullMq('Sentinel', new Redis(connection)),
-  'BullMQ/HAProxy': () => runBullMq('HAProxy', new Redis(PROXY_URL, { maxRetriesPerRequest: null })),
+  'BullMQ/HAProxy': () =>
+    runBullMq('HAProxy', new Redis(PROXY_URL, { username, password, maxRetriesPerRequest: null })),
   'node-redis/Sentinel': () => runNodeRedis('Sentinel', client),
-  'node-redis/HAProxy': () => runNodeRedis('HAProxy', createClient({ url: PROXY_URL })),
+  'node-redis/HAProxy': () => runNodeRedis('HAProxy', createClient({ url: PROXY_URL, username, password })),
 };
 
 const [library, pauseMs, ...routes] = process.argv.slice(2);

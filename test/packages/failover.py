@@ -12,13 +12,14 @@ from redis.retry import Retry
 
 PAUSE_SECONDS = int(sys.argv[1]) / 1000
 
+login = {"username": os.getenv("REDIS_USERNAME"), "password": os.getenv("REDIS_PASSWORD")}
 sentinel = Sentinel(
     [("10.0.0.1", 7001), ("10.0.0.2", 7001), ("10.0.0.3", 7001)],
-    sentinel_kwargs={"socket_connect_timeout": 1, "socket_timeout": 1, "retry": Retry(NoBackoff(), 0)},
+    sentinel_kwargs={**login, "socket_connect_timeout": 1, "socket_timeout": 1, "retry": Retry(NoBackoff(), 0)},
 )
-client = sentinel.master_for("mymaster", socket_connect_timeout=1, socket_timeout=2)
+client = sentinel.master_for("mymaster", **login, socket_connect_timeout=1, socket_timeout=2)
 
-ROUTES = {"Sentinel": client, "HAProxy": Redis.from_url("redis://127.0.0.1:6379")}
+ROUTES = {"Sentinel": client, "HAProxy": Redis.from_url("redis://127.0.0.1:6379", **login)}
 
 
 def report(**event):

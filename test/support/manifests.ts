@@ -15,6 +15,19 @@ export interface NodeCommand {
   readonly configuration: string | undefined;
 }
 
+/** What an operator gives the manifests: as variables, or for Kubernetes in the Secret `quoin`. */
+export const SECRETS = {
+  QUOIN_CLUSTER_SECRET: 'between-the-nodes',
+  QUOIN_ADMIN_PASSWORD: 'for-the-administrator',
+  QUOIN_PROMETHEUS_PASSWORD: 'for-the-metrics',
+} as const;
+
+const KUBERNETES_SECRET = new Map([
+  ['quoin/cluster-secret', SECRETS.QUOIN_CLUSTER_SECRET],
+  ['quoin/admin-password', SECRETS.QUOIN_ADMIN_PASSWORD],
+  ['quoin/prometheus-password', SECRETS.QUOIN_PROMETHEUS_PASSWORD],
+]);
+
 export function deployed(path: string): string {
   return readFileSync(join(ROOT, 'deploy', path), 'utf8');
 }
@@ -40,7 +53,10 @@ interface StatefulSet extends KubernetesObject {
           readonly env: readonly {
             readonly name: string;
             readonly value?: string;
-            readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
+            readonly valueFrom?: {
+              readonly fieldRef?: { readonly fieldPath: string };
+              readonly secretKeyRef?: { readonly name: string; readonly key: string };
+            };
           }[];
         }[];
       };
@@ -71,9 +87,12 @@ export function kubernetesCommands(): readonly NodeCommand[] {
       ['metadata.namespace', 'default'],
     ]);
     const environment = new Map(
-      container?.env.map(({ name, value, valueFrom }) => [
+      container?.env.map(({ name, value, valueFrom: { fieldRef, secretKeyRef } = {} }) => [
         name,
-        valueFrom === undefined ? value : fields.get(valueFrom.fieldRef.fieldPath),
+        value ??
+          (fieldRef
+            ? fields.get(fieldRef.fieldPath)
+            : KUBERNETES_SECRET.get(`${secretKeyRef?.name}/${secretKeyRef?.key}`)),
       ]),
     );
     const words = (container?.args ?? []).map((word) =>
@@ -89,8 +108,18 @@ interface ComposeService {
   readonly environment: Readonly<Record<string, string>>;
 }
 
+/** Replaces `$$` and required variables, as Compose does. Any other variable would be optional, so it is an error. */
+function interpolate(text: string): string {
+  const variables = new Map<string | undefined, string>(Object.entries(SECRETS));
+  return text.replace(/\$(?:\$|\{(\w+):\?[^}]+\})?/g, (whole, name?: string) => {
+    const value = whole === '$$' ? '$' : variables.get(name);
+    if (value === undefined) throw new Error(`the compose file has ${whole}, which is no required variable`);
+    return value;
+  });
+}
+
 export function composeServices(): readonly (readonly [name: string, service: ComposeService])[] {
-  const { services } = parse(deployed('docker/compose.yaml'), { merge: true }) as {
+  const { services } = parse(interpolate(deployed('docker/compose.yaml')), { merge: true }) as {
     readonly services: Readonly<Record<string, ComposeService>>;
   };
   return Object.entries(services);
@@ -111,7 +140,10 @@ export function composeCommands(): readonly NodeCommand[] {
 export function unitCommand(id: string): NodeCommand {
   const unit = deployed('systemd/quoin@.service').replaceAll('%i', id);
   const variables = [...unit.matchAll(/^Environment=(\w+)=(\S+)$/gm)];
-  const environment = Object.fromEntries(variables.map(([, name = '', value]) => [name, value]));
+  const environment: NodeCommand['environment'] = {
+    ...Object.fromEntries(variables.map(([, name = '', value]) => [name, value])),
+    ...(/^EnvironmentFile=/m.test(unit) ? SECRETS : {}),
+  };
   const [, command = ''] = /^ExecStart=\S+ (.*)$/m.exec(unit) ?? [];
   const words = command.replace(/\$\{(\w+)\}/g, (_, name: string) => environment[name] ?? '').split(' ');
   return { id, words, environment, configuration: undefined };

@@ -26,6 +26,7 @@ requireTools('iproute2', 'namespaces');
 const NODES = [0, 1, 2, 3, 4];
 /** Where the application runs. */
 const APPLICATION = NODES.length;
+const PASSWORD = 'across-the-network';
 
 let directory: string;
 let hosts: Hosts;
@@ -50,8 +51,12 @@ function startNode(host: number, address = hosts.addresses[host]!): void {
     node: { id, dataDir: join(directory, id) },
     listen: { resp: '0.0.0.0:7001', http: '0.0.0.0:8001', grpc: '0.0.0.0:9001' },
     advertise: address,
-    security: { trustedNetwork: true },
-    cluster: { replicas: NODES.length, join: NODES.map((node) => `${hosts.addresses[node]}:9001`) },
+    cluster: {
+      replicas: NODES.length,
+      join: NODES.map((node) => `${hosts.addresses[node]}:9001`),
+      secret: 'between-the-hosts',
+    },
+    security: { users: [{ name: 'admin', password: PASSWORD, rules: '~* &* +@all' }] },
   };
   const path = join(directory, `${id}.yaml`);
   writeFileSync(path, stringify(configuration));
@@ -69,7 +74,7 @@ async function quoin(host: number, ...words: readonly string[]): Promise<string>
 }
 
 async function untilHealthy(): Promise<void> {
-  const url = `redis://${hosts.addresses[2]}:7001`;
+  const url = `redis://admin:${PASSWORD}@${hosts.addresses[2]}:7001`;
   const ask = async (): Promise<true> => {
     const status = await quoin(APPLICATION, 'cluster', 'status', '--url', url);
     if (status.includes(`healthy: all ${NODES.length} nodes serve`)) return true;
@@ -86,7 +91,7 @@ class Load {
   news: LoadNews = { writes: 0, failures: [] };
 
   constructor() {
-    const urls = NODES.map((node) => `http://${hosts.addresses[node]}:8001`);
+    const urls = NODES.map((node) => `http://admin:${PASSWORD}@${hosts.addresses[node]}:8001`);
     const script = join(ROOT, 'test/support/processes/host-load.ts');
     const [program = '', ...args] = [...hosts.on(APPLICATION), process.execPath, '--import', 'tsx', script];
     this.#program = spawn(program, [...args, ...urls], { stdio: ['pipe', 'pipe', 'inherit'] });
@@ -120,7 +125,7 @@ test('a cluster on five hosts serves through network partitions and an address c
   // The application is on the side of the three-node majority.
   await hosts.divide([0, 1]);
   await load.goesOn();
-  expect(await quoin(0, 'put', 'cut-off', 'x', '--url', 'redis://127.0.0.1:7001')).toMatch(
+  expect(await quoin(0, 'put', 'cut-off', 'x', '--url', `redis://admin:${PASSWORD}@127.0.0.1:7001`)).toMatch(
     /UNAVAILABLE|NO_LEADER|UNKNOWN/,
   );
   await hosts.divide();

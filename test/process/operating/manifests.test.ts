@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { variants } from '../../support/effort.js';
-import { kubernetesCommands } from '../../support/manifests.js';
+import { kubernetesCommands, SECRETS } from '../../support/manifests.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { Hosts } from '../../support/processes/hosts.js';
 import { requireTools } from '../../support/tools.js';
@@ -40,8 +40,8 @@ function start(pod: number): void {
 }
 
 /** Sends a request to the pod's address, as a probe does. */
-async function probe(pod: number, path: string): Promise<string> {
-  const [program = '', ...args] = [...hosts.on(0), 'curl', '--silent', '--fail-with-body'];
+async function probe(pod: number, path: string, ...options: readonly string[]): Promise<string> {
+  const [program = '', ...args] = [...hosts.on(0), 'curl', '--silent', '--fail-with-body', ...options];
   return (await promisify(execFile)(program, [...args, `http://${hosts.addresses[pod]}:8001${path}`])).stdout;
 }
 
@@ -84,12 +84,22 @@ test('the pods of the manifest form a cluster, and are replaced one by one', asy
   // A majority may have formed the cluster before the last pod had started.
   await expect
     .poll(async () => {
-      const { level, nodes } = JSON.parse(await probe(0, '/v1/nodes')) as {
+      const { level, nodes } = JSON.parse(
+        await probe(0, '/v1/nodes', `-uadmin:${SECRETS.QUOIN_ADMIN_PASSWORD}`),
+      ) as {
         readonly level: number;
         readonly nodes: readonly { readonly id: string }[];
       };
       return { level, ids: nodes.map(({ id }) => id).sort() };
     })
     .toEqual({ level: HIGHEST_LEVEL, ids: COMMANDS.map(({ id }) => id) });
+  const prometheus = `-uprometheus:${SECRETS.QUOIN_PROMETHEUS_PASSWORD}`;
+  expect(await probe(1, '/metrics', prometheus)).toContain('quoin_commands_total');
+  for (const [path, code, ...login] of [
+    ['/metrics', 'NOT_AUTHENTICATED'],
+    ['/v1/kv/default/key', 'NOT_AUTHENTICATED'],
+    ['/v1/kv/default/key', 'NOT_PERMITTED', prometheus],
+  ] as const)
+    await expect(probe(1, path, ...login)).rejects.toMatchObject({ stdout: expect.stringContaining(code) });
   expect(readFileSync(join(directory, '0/lib/quoin/data.instance'), 'utf8')).toBe('uid-of-quoin-0');
 });

@@ -57,6 +57,7 @@ export async function startApplications(
   site: Site,
   routes: readonly string[],
   pauseMs: number,
+  variables: readonly string[],
 ): Promise<ClientRecord[]> {
   await installPackages();
   const records = routes.flatMap((route) => LIBRARIES.map((library) => new ClientRecord(library, route)));
@@ -66,7 +67,14 @@ export async function startApplications(
       library === 'redis-py'
         ? ['/usr/bin/python3', join(PACKAGES_FOLDER, 'failover.py')]
         : [process.execPath, join(PACKAGES_FOLDER, 'failover.mjs'), library];
-    const running = await site.start(APPLICATION_HOST, ...program, `${pauseMs}`, ...routes);
+    const running = await site.start(
+      APPLICATION_HOST,
+      'env',
+      ...variables,
+      ...program,
+      `${pauseMs}`,
+      ...routes,
+    );
     running.onLine((line) => {
       const event = JSON.parse(line) as ClientEvent;
       records.find(({ name }) => name === event.name)?.note(event);

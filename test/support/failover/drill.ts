@@ -55,7 +55,8 @@ export class FailoverDrill {
         control,
       );
     }
-    this.#clients = await startApplications(site, this.#store.routes, this.#pauseMs);
+    const variables = (await this.#store.addUser?.(site)) ?? [];
+    this.#clients = await startApplications(site, this.#store.routes, this.#pauseMs, variables);
     await this.#awaitClients((client) => client.countJobs(0) > 0, DEADLINE_MS);
   }
 

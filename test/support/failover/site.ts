@@ -12,6 +12,8 @@ export const DEADLINE_MS = 120_000;
 export const POLL_MS = 250;
 
 export class Site {
+  /** The password of the user `admin`, as whom `call` logs in. Undefined: the store has no users. */
+  adminPassword: string | undefined;
   readonly directory = temporaryDirectory('quoin-failover-');
   readonly #hosts: Hosts;
   readonly #processes = new Map<string, RunningProcess[]>();
@@ -43,7 +45,11 @@ export class Site {
 
   /** Sends a Redis command from the application's machine, and returns the lines of the reply. */
   async call(host: string, port: number, command: string): Promise<string[]> {
-    const args = ['-h', host, '-p', String(port), ...command.split(' ')];
+    const login =
+      this.adminPassword === undefined
+        ? []
+        : ['--user', 'admin', '--pass', this.adminPassword, '--no-auth-warning'];
+    const args = ['-h', host, '-p', String(port), ...login, ...command.split(' ')];
     return (await this.run(APPLICATION_HOST, 'redis-cli', ...args)).split(/\r?\n/);
   }
 

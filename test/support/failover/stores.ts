@@ -1,7 +1,8 @@
-/** The stores whose failover is compared: Quoin with its defaults, and Redis with a Sentinel beside each server. */
+/** The stores whose failover is compared: Quoin as `docs/operate/production.md` sets it up, and Redis with a Sentinel beside each server. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { QUOIN } from '../../../bench/support/checkout.js';
+import { SECRETS } from '../manifests.js';
 import { APPLICATION_HOST, SENTINEL_PORT, SERVERS, type Site } from './site.js';
 
 export interface FailoverStore {
@@ -9,6 +10,8 @@ export interface FailoverStore {
   readonly dataPort: number;
   readonly routes: readonly ('Sentinel' | 'HAProxy')[];
   start(site: Site, host: string): Promise<void>;
+  /** Adds the applications' user, and returns the variables with its login. */
+  addUser?(site: Site): Promise<string[]>;
   /** Returns whether this server is prepared for the failure of any server. */
   isReady(site: Site, host: string, master: string): Promise<boolean>;
   /** What an operator does before stopping the master. */
@@ -24,11 +27,27 @@ export const QUOIN_STORE: FailoverStore = {
       `node: { id: n${host.at(-1)}, dataDir: '${join(site.directory.path, host)}' }`,
       'listen: { resp: 0.0.0.0:7001, http: 0.0.0.0:8001, grpc: 0.0.0.0:9001 }',
       `advertise: ${host}`,
-      // The servers of Redis run without protected mode too.
-      'security: { trustedNetwork: true }',
       `cluster: { join: [${SERVERS.map((server) => `${server}:9001`).join(', ')}] }`,
+      `security: { users: [{ name: admin, password: '\${QUOIN_ADMIN_PASSWORD}', rules: '~* &* +@all' }] }`,
     ]);
-    await site.start(host, process.execPath, QUOIN, 'start', '--config', configuration);
+    site.adminPassword = SECRETS.QUOIN_ADMIN_PASSWORD;
+    const variables = Object.entries(SECRETS).map((variable) => variable.join('='));
+    await site.start(host, 'env', ...variables, process.execPath, QUOIN, 'start', '--config', configuration);
+  },
+  async addUser(site) {
+    const password = 'for-the-applications';
+    const words = [
+      'user',
+      'add',
+      'app',
+      '~*',
+      '&*',
+      '--password-file',
+      site.writeFile('password', [password]),
+    ];
+    const url = `redis://admin:${site.adminPassword}@${SERVERS[0]}:7001`;
+    await site.run(APPLICATION_HOST, process.execPath, QUOIN, ...words, '--url', url, '--timeout', '90s');
+    return ['REDIS_USERNAME=app', `REDIS_PASSWORD=${password}`];
   },
   async isReady(site, host) {
     const body = await site.run(
