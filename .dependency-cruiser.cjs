@@ -82,7 +82,7 @@ const PUBLIC_FILES = {
     quorum/(eventual-buckets journal settings slot-reading statistics)`,
   topology: `
     index names replaced-directory topology chord/(ring-history ring-view rival-directories) managed/(departure own-entry) static/(bucket-numbers shard-map shards)`,
-  config: 'buckets document index parse schema types units',
+  config: 'buckets document index parse schema types units variable-settings',
   recovery: `
     collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space
     compactor disk-space-monitor pending-deletions) log-repair/(log-repair lost-records small-files uncut-log)
@@ -102,7 +102,8 @@ const PUBLIC_FILES = {
     migration node-state overview phrases progress rate-series run-id summary top-keys verdict warnings)`,
   embed: `
     backup-file call-host cluster directory-store embedded-node open packet protocol rejoin replace-file start start-worker
-    directory-path shared-nodes temporary-directory worker-logger worker-transport lazy/quoin sharing/(attachment backup-request)`,
+    directory-path shared-nodes temporary-directory worker-logger worker-transport cluster-files/secret-file lazy/quoin
+    sharing/(attachment backup-request)`,
   proxy: '*',
   client: `
     client known-options open-url platform signals store timers bucket/(arguments bucket bucket-handle

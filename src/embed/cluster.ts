@@ -33,10 +33,7 @@ import {
   nodeDirectory,
   readLayout,
   writeLayout,
-} from './cluster-layout.js';
-import { checkStoreDirectory, holdsStore, holdsWholeStore } from './directory-path.js';
-import { EmbeddedNode } from './embedded-node.js';
-import { addressesFrom, freeAddresses, START_ATTEMPTS } from './ports.js';
+} from './cluster-files/cluster-layout.js';
 import {
   lacksPeerCredentials,
   makeSecretFile,
@@ -44,7 +41,10 @@ import {
   readSecretFile,
   SECRET_FILE,
   withSecrets,
-} from './secret-file.js';
+} from './cluster-files/secret-file.js';
+import { checkStoreDirectory, holdsStore, holdsWholeStore } from './directory-path.js';
+import { EmbeddedNode } from './embedded-node.js';
+import { addressesFrom, freeAddresses, START_ATTEMPTS } from './ports.js';
 import { type StartNodeOptions, toNodeConfiguration } from './start.js';
 import { startNodeWorker } from './start-worker.js';
 import { TemporaryDirectory } from './temporary-directory.js';

@@ -8,7 +8,7 @@ import type { BucketOptions } from '../../src/client/bucket/create-bucket.js';
 import { parseConfiguration } from '../../src/config/index.js';
 import type { BucketDocument } from '../../src/config/schema.js';
 import { startCluster } from '../../src/embed/cluster.js';
-import { readLayout, writeLayout } from '../../src/embed/cluster-layout.js';
+import { readLayout, writeLayout } from '../../src/embed/cluster-files/cluster-layout.js';
 import { addressesFrom, freeAddresses } from '../../src/embed/ports.js';
 import { type StartNodeOptions, startNode, toNodeConfiguration } from '../../src/embed/start.js';
 import { workerLogger } from '../../src/embed/worker-logger.js';

@@ -9,7 +9,7 @@ import { writeArchiveFile } from '../../src/cli/backup/archive.js';
 import { Drafts } from '../../src/cli/shards/drafts.js';
 import { markNodeRemoved } from '../../src/cli/up/roster.js';
 import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
-import { writeLayout } from '../../src/embed/cluster-layout.js';
+import { writeLayout } from '../../src/embed/cluster-files/cluster-layout.js';
 import { replaceFileWhenComplete } from '../../src/embed/replace-file.js';
 import { copyFiles } from '../../src/engine/disk/copy-files.js';
 import { WriteSlices } from '../../src/engine/disk/write-slices.js';

@@ -15,7 +15,7 @@ import {
   readSecretFile,
   SECRET_FILE,
   withSecrets,
-} from '../../embed/secret-file.js';
+} from '../../embed/cluster-files/secret-file.js';
 import { isGeneratedFile } from '../up/generated-file.js';
 import { rosterPath } from '../up/roster.js';
 import { isLoneMachine } from './process-configuration.js';

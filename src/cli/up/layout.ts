@@ -6,7 +6,7 @@
  *   DIR/n1.log         its log
  *   DIR/n1.restart     a request to start it again (`restart-request.ts`)
  *   DIR/shards.yaml    the shards of a sharded store (`sharded.ts`)
- *   DIR/cluster.secret what the nodes prove to each other, without `--tls` (`embed/secret-file.ts`)
+ *   DIR/cluster.secret what the nodes prove to each other, without `--tls` (`embed/cluster-files/secret-file.ts`)
  *   DIR/ca.crt, ...    certificates and a login, with `--tls` (`secured.ts`)
  *   DIR/up.json        the `quoin up` that runs it (`state.ts`)
  *   DIR/LOCK           held by `quoin restart`
@@ -24,7 +24,7 @@ import { stringify } from 'yaml';
 import { QuoinError } from '../../base/errors.js';
 import type { NodeRole } from '../../cluster/map.js';
 import { parseConfiguration } from '../../config/index.js';
-import { makeSecretFile, SECRET_FILE } from '../../embed/secret-file.js';
+import { makeSecretFile, SECRET_FILE } from '../../embed/cluster-files/secret-file.js';
 import { makeIgnoredDirectory } from '../../env/real/git-ignore.js';
 import { writeDurableFile } from '../../env/real/permissions.js';
 import { findSystemError } from '../../env/system-errors.js';

@@ -16,7 +16,7 @@ import { lockDirectoryInBackground } from '../../env/real/directory-lock.js';
 import { RealDisk } from '../../env/real/disk.js';
 import { diskError } from '../../env/real/disk-errors.js';
 import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
-import { readLayout } from '../cluster-layout.js';
+import { readLayout } from '../cluster-files/cluster-layout.js';
 import { checkStoreDirectory, parseDirectoryPath } from '../directory-path.js';
 import { createDirectoryStore, type OpenedStore } from '../directory-store.js';
 import { listOpenHandles } from '../restart/open-handles.js';

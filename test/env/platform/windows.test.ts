@@ -8,7 +8,7 @@ import { loadConfiguration } from '../../../src/cli/start/configuration.js';
 import { readEditedFile } from '../../../src/cli/up/generated-file.js';
 import { readRoster } from '../../../src/cli/up/roster.js';
 import { findSupervisor } from '../../../src/cli/up/state.js';
-import { readLayout } from '../../../src/embed/cluster-layout.js';
+import { readLayout } from '../../../src/embed/cluster-files/cluster-layout.js';
 import { TemporaryDirectory } from '../../../src/embed/temporary-directory.js';
 import { lmdbError } from '../../../src/engine/lmdb/lmdb-errors.js';
 import { POOL_FILES } from '../../../src/env/real/background/background-files.js';

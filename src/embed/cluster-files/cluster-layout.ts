@@ -6,15 +6,15 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { NodeAddresses } from '../api/serve.js';
-import { QuoinError } from '../base/errors.js';
-import type { DirectoryLock } from '../env/env.js';
-import { lockDirectoryInBackground } from '../env/real/directory-lock.js';
-import { RealDisk } from '../env/real/disk.js';
-import { diskError } from '../env/real/disk-errors.js';
-import { makeIgnoredDirectory } from '../env/real/git-ignore.js';
-import { replaceWithDraft } from '../env/real/permissions.js';
-import { readWholeFile } from '../env/real/platform/busy-files.js';
+import type { NodeAddresses } from '../../api/serve.js';
+import { QuoinError } from '../../base/errors.js';
+import type { DirectoryLock } from '../../env/env.js';
+import { lockDirectoryInBackground } from '../../env/real/directory-lock.js';
+import { RealDisk } from '../../env/real/disk.js';
+import { diskError } from '../../env/real/disk-errors.js';
+import { makeIgnoredDirectory } from '../../env/real/git-ignore.js';
+import { replaceWithDraft } from '../../env/real/permissions.js';
+import { readWholeFile } from '../../env/real/platform/busy-files.js';
 
 export interface ClusterLayout {
   readonly name: string;

@@ -9,12 +9,12 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, linkSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { QuoinError } from '../base/errors.js';
-import type { NodeConfiguration } from '../config/types.js';
-import { diskError } from '../env/real/disk-errors.js';
-import { makeOwnedDirectory, replaceWithDraft, writeDurableFile } from '../env/real/permissions.js';
-import { readWholeFile } from '../env/real/platform/busy-files.js';
-import { syncDirectoryBlocking } from '../env/real/platform/sync-directory.js';
+import { QuoinError } from '../../base/errors.js';
+import type { NodeConfiguration } from '../../config/types.js';
+import { diskError } from '../../env/real/disk-errors.js';
+import { makeOwnedDirectory, replaceWithDraft, writeDurableFile } from '../../env/real/permissions.js';
+import { readWholeFile } from '../../env/real/platform/busy-files.js';
+import { syncDirectoryBlocking } from '../../env/real/platform/sync-directory.js';
 
 /** The name of the file in the directory of `quoin up` or `startCluster`. */
 export const SECRET_FILE = 'cluster.secret';
