@@ -69,7 +69,7 @@ const PUBLIC_FILES = {
   placement: 'index leveling modulo moves placement ring',
   access: 'commands merged-user rights rules user',
   cluster: `
-    active-slots arrangement bucket-policy cluster-size formation kept-moves known-map level-changes log-replicas
+    active-slots applied-entries arrangement bucket-policy cluster-size formation kept-moves known-map level-changes log-replicas
     logs map map-change map-codec map-state membership-plan node-settings replica-changes response-cache
     slot-changes user-changes`,
   peers: 'frame hello membership peer-credentials peer-gate peer-hub peer-polls peer-requests pulses',
@@ -82,7 +82,7 @@ const PUBLIC_FILES = {
     quorum/(eventual-buckets journal settings slot-reading statistics)`,
   topology: `
     index names replaced-directory topology chord/(ring-history ring-view rival-directories) managed/(departure own-entry) static/(bucket-numbers shard-map shards)`,
-  config: 'buckets document index parse schema types units variable-settings',
+  config: 'buckets document index parse placeholders schema types units variable-settings',
   recovery: `
     collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space
     compactor disk-space-monitor pending-deletions) log-repair/(log-repair lost-records small-files uncut-log)
@@ -91,7 +91,7 @@ const PUBLIC_FILES = {
     backup/(format index set-aside-directory) blocking/(wait waits) levels/(cluster-level level-gate peer-releases) pubsub/(channels
     key-events map-barrier subscriptions) rebalance/(periodic-balance rebalancer types) watch/(index watch)`,
   node: `
-    create-node ensure-bucket lifecycle node types written-keys directory/(empty-directory identity)
+    create-node ensure-bucket lifecycle node types written-keys configured/user-plan directory/(empty-directory identity)
     directory/new-cluster/(marker pending-entries recovery report) routing/(key-hashes touched-keys) statistics/(client-traffic
     durations queue-statistics rate-history)`,
   api: `

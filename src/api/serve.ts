@@ -11,7 +11,6 @@ import { MEMORY_GUARD } from '../base/memory/guard.js';
 import { OLD_SPACE_BYTES } from '../base/memory/heap.js';
 import { isLoopbackHost, splitAddress } from '../base/network/address.js';
 import { isBunOrDeno } from '../base/runtime.js';
-import type { ClusterMap } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { checkEngine, openCheckedStores } from '../engine/disk/open-stores.js';
 import { rebuildStores } from '../engine/repair/rebuild-stores.js';
@@ -32,7 +31,7 @@ import { ClientTraffic } from '../node/statistics/client-traffic.js';
 import { NodeTls } from '../security/node-tls.js';
 import { AccessControl } from './auth/access-control.js';
 import { AuditLog } from './auth/audit.js';
-import { configuredUsers, ignoredUsers } from './auth/configured-users.js';
+import { configuredUsers, createRehasher } from './auth/configured-users.js';
 import { LocalLogin } from './auth/local-login.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { listExposureWarnings } from './exposure.js';
@@ -50,9 +49,6 @@ export interface NodeAddresses {
   readonly http: string;
   readonly grpc: string;
 }
-
-const USERS_IGNORED =
-  'security.users is ignored: it is for new clusters, and the users of this one differ; quoin user add NAME --admin --data-dir DIR makes an administrator';
 
 /** The network of a node without ports. It refuses to dial, because a member of a cluster must be reachable. */
 function createClosedNetwork(onDial: (error: Error) => void): Network {
@@ -115,13 +111,12 @@ function sharesRespPort({ security }: NodeConfiguration): boolean {
 }
 
 /** Users are stored in the cluster map, so `report` is called once, when the map is first known. */
-function onceMapIsKnown(node: Node, report: (users: ClusterMap['users']) => void): void {
+function onceMapIsKnown(node: Node, report: () => void): void {
   let isKnown = false;
   node.status.lifecycle.watchTicks(() => {
-    const map = node.status.map();
-    if (isKnown || map === undefined) return;
+    if (isKnown || node.status.map() === undefined) return;
     isKnown = true;
-    report(map.users);
+    report();
   });
 }
 
@@ -136,8 +131,7 @@ function guardMemory({ status }: Node, budgetBytes: number, logger: Logger): () 
   };
 }
 
-export interface ServeOptions
-  extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands' | 'createdBuckets'> {
+export interface ServeOptions extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands'> {
   /** Whether to wait on a full disk instead of rejecting with DISK_FULL. Meant for programs that only run the node. */
   readonly waitsForFreeSpace?: boolean;
   /** If false, the node listens nowhere, and serves only its own process. Default: true. */
@@ -160,7 +154,6 @@ export async function serveNode(
     sharedLock,
     heldLock = sharedLock,
     skippedCommands,
-    createdBuckets,
     offPool,
   }: ServeOptions = {},
 ): Promise<ServedNode> {
@@ -229,7 +222,7 @@ export async function serveNode(
     onDirectoryCreated: ignoreInGit,
     acceptsCopy,
     skippedCommands,
-    createdBuckets,
+    rehashPassword: createRehasher(configuration),
     heldLock: heldLock && env.disk.borrowLock(heldLock),
     beforeWriting: async () => {
       if (opensPorts) await checkListenAddresses(configuration);
@@ -289,6 +282,8 @@ export async function serveNode(
     }
   };
   try {
+    // A member opens its servers at once, because it may wait long for the others, and probes must see why.
+    if (node.status.map()?.nodes.length === 1) await node.whenConfigured();
     const { listen } = configuration;
     const { dataDir } = configuration.node;
     const isLost = (): boolean => env.disk.findLoss(dataDir) !== undefined;
@@ -353,18 +348,8 @@ export async function serveNode(
     const isLocal = isLoopbackHost(splitAddress(listen.resp).host);
     serveHttp = (socket) => http.admit(socket, { isLocal });
     for (const socket of earlyHttp.splice(0)) serveHttp(socket);
-    onceMapIsKnown(node, (known) => {
+    onceMapIsKnown(node, () => {
       for (const warning of warnings()) logger.warn({}, warning);
-      ignoredUsers(configuration, users, known).then(
-        (ignored) => {
-          if (ignored.length > 0) logger.warn({ users: ignored }, USERS_IGNORED);
-        },
-        (error: unknown) =>
-          logger.warn(
-            { reason: asError(error).message },
-            'security.users could not be checked; the stored users still apply: see `quoin user list`',
-          ),
-      );
     });
     const { slack } = configuration;
     if (slack !== undefined)

@@ -17,7 +17,12 @@ import { checkBucketName } from './bucket/arguments.js';
 import type { Bucket } from './bucket/bucket.js';
 import { BucketHandle } from './bucket/bucket-handle.js';
 import { Computations } from './bucket/computations.js';
-import { createBucketTogether, requestBucket } from './bucket/create-bucket.js';
+import {
+  createBucketTogether,
+  isListed,
+  requestBucket,
+  requestListedBucket,
+} from './bucket/create-bucket.js';
 import { ClientChannels } from './channels/channels.js';
 import { ClusterChannelConnector } from './channels/connector.js';
 import { isRedisAddress } from './discovery/node-selector.js';
@@ -197,7 +202,11 @@ function createClient(options: ConnectOptions, locateSocket?: LocateSocket): Cli
     bucket: (name = defaultBucket, handling) =>
       nearCaches.getHandle(openBucket(checkBucketName(name)), handling),
     createBucket: async (policy, creating) => {
-      await createBucketTogether(policy, creating, (wanted, signal) => requestBucket(caller, wanted, signal));
+      if (isListed(creating)) await requestListedBucket(caller, policy);
+      else
+        await createBucketTogether(policy, creating, (wanted, signal) =>
+          requestBucket(caller, wanted, signal),
+        );
       return openBucket(policy.name);
     },
     outside: callOutside,

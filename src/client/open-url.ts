@@ -1,16 +1,15 @@
 /** Opens the store of a `Quoin` at the address of a running cluster. */
 
 import { QuoinError } from '../base/errors.js';
-import type { BucketOptions } from './bucket/create-bucket.js';
+import { AS_LISTED, type BucketOptions } from './bucket/create-bucket.js';
 import { hasErrorCode } from './bucket/key-errors.js';
 import { type ConnectOptions, connect } from './client.js';
 import { NEVER } from './collections/waiting.js';
-import { warn } from './known-options.js';
 import { abortableDelay } from './signals.js';
 import type { Store } from './store.js';
 
 export interface OpenUrlOptions extends Omit<ConnectOptions, 'nodes'> {
-  /** Buckets to create if they are missing. */
+  /** Buckets to create or change. Each entry applies once, and the store does not open if one cannot. */
   readonly buckets?: readonly BucketOptions[] | undefined;
 }
 
@@ -30,13 +29,12 @@ export function parseStoreLocation(location: string | URL): string {
   throw new QuoinError('WRONG_ARGUMENTS', `a store needs a URL or a directory, not ${JSON.stringify(text)}`);
 }
 
-async function ensureListedBucket(store: Store, policy: BucketOptions, attempt = 1): Promise<void> {
+async function applyListedBucket(store: Store, policy: BucketOptions, attempt = 1): Promise<void> {
   try {
-    await store.createBucket(policy);
+    await store.createBucket(policy, AS_LISTED);
   } catch (error) {
-    // An operator may have changed the policy on purpose.
     if (hasErrorCode(error, 'BUCKET_EXISTS'))
-      return warn(`buckets: '${policy.name}' is not applied: ${error.message}`);
+      throw new QuoinError('CONFIG_INVALID', error.message, { cause: error, remedy: error.remedy });
     // An election during a deploy must not fail the start of an instance.
     if (
       attempt === MAX_CREATE_ATTEMPTS ||
@@ -44,17 +42,17 @@ async function ensureListedBucket(store: Store, policy: BucketOptions, attempt =
     )
       throw error;
     await abortableDelay(RETRY_MS, NEVER);
-    await ensureListedBucket(store, policy, attempt + 1);
+    await applyListedBucket(store, policy, attempt + 1);
   }
 }
 
-/** Creates the missing buckets and returns the store, or closes it and rejects. */
+/** Applies the listed buckets and returns the store, or closes it and rejects. */
 export async function prepareStore<Opened extends Store>(
   store: Opened,
   buckets: readonly BucketOptions[] = [],
 ): Promise<Opened> {
   try {
-    for (const policy of buckets) await ensureListedBucket(store, policy);
+    for (const policy of buckets) await applyListedBucket(store, policy);
     return store;
   } catch (error) {
     await store.close();

@@ -9,6 +9,7 @@ import { QuoinError } from '../base/errors.js';
 import { getLevel } from '../base/levels.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import { PLACEMENTS, type PlacementName } from '../placement/index.js';
+import { firstAppliedEntries } from './applied-entries.js';
 import { mapVoters, storesData, toGroupDescription } from './arrangement.js';
 import { buildBucket, isRejection } from './bucket-policy.js';
 import { withAssignedSlot } from './bucket-slots.js';
@@ -65,6 +66,7 @@ export function firstMap(options: {
     ...(options.users === undefined || options.users.length === 0
       ? {}
       : { users: options.users.map((user) => ({ ...user, revision: 1 })) }),
+    ...firstAppliedEntries(getLevel(level), options.users ?? [], options.buckets),
   };
 }
 

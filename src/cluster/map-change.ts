@@ -5,6 +5,7 @@ import type { PolicyRejection } from '../keyspace/replication-kinds/kind.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type {
+  AppliedEntries,
   BucketChanges,
   BucketSpecification,
   ClusterMap,
@@ -98,14 +99,28 @@ export type MapChange =
   | { readonly change: 'change-users'; readonly user: UserDescription }
   | { readonly change: 'change-users'; readonly removed: readonly string[] }
   /**
-   * Like `change-users`, but without the check that a user who may change users remains. Logs of earlier versions contain these
-   * changes.
+   * Like `change-users`, but without the check that a user who may change users remains. The configuration uses it, and logs of earlier
+   * versions contain it.
    */
   | { readonly change: 'set-user'; readonly user: UserDescription }
   | { readonly change: 'remove-user'; readonly name: string }
+  | {
+      /** Records entries of a configuration, and makes the change that one of them asks for. @level 6 */
+      readonly change: 'apply-entries';
+      /** @level 6 */
+      readonly entries: AppliedEntries;
+      /** @level 6 */
+      readonly effect?: MapChange;
+    }
   /** Raises the level to one that all nodes support. A level below the current one changes nothing. */
   | { readonly change: 'raise-level'; readonly level: number }
   | ({ readonly change: 'replicas-filled'; readonly id: NodeId } & FilledReport);
+
+/** What an entry of a configuration can ask for. */
+export type EntryEffect = Extract<
+  MapChange,
+  { readonly change: 'create-bucket' | 'update-bucket' | 'set-user' }
+>;
 
 /** What groups report about their migrations besides the arrival. */
 export type MigrationReport = Extract<MapChange, { readonly change: 'slots-confirmed' | 'mark-empty-slots' }>;
@@ -131,6 +146,11 @@ export function refused(code: ErrorCode, message: string): ChangeResult {
 
 export function refusedBy({ code, message }: PolicyRejection): ChangeResult {
   return refused(code, message);
+}
+
+/** Throws the response's error, if it has one. */
+export function checkAccepted(response: MapResponse): void {
+  if (!response.ok) throw toError(response);
 }
 
 /** Returns the bucket in a response, or throws the response's error. */

@@ -65,6 +65,7 @@ const FIELDS: Readonly<Record<keyof EncodedMap, true>> = {
   nextBucketId: true,
   arrangement: true,
   users: true,
+  applied: true,
   nextOrdinal: true,
   replicas: true,
   history: true,

@@ -5,6 +5,7 @@
 
 import { QuoinError } from '../base/errors.js';
 import { withActiveSlots } from './active-slots.js';
+import { applyEntries } from './applied-entries.js';
 import { applyCreateBucket, applyDropBucket, applyFlushBucket, applyUpdateBucket } from './bucket-changes.js';
 import { applyRaiseLevel } from './level-changes.js';
 import type { ClusterMap } from './map.js';
@@ -139,6 +140,8 @@ function applyChange(map: ClusterMap, change: MapChange): ChangeResult {
       return setUser(map, change.user);
     case 'remove-user':
       return removeUsers(map, [change.name]);
+    case 'apply-entries':
+      return applyEntries(map, change.entries, () => change.effect && applyChange(map, change.effect));
     case 'replicas-filled':
       return replicasFilled(map, change.id, change);
     case 'raise-level':

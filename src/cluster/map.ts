@@ -5,7 +5,12 @@
 
 import type { UserDescription } from '../access/user.js';
 import type { Release } from '../base/levels.js';
-import type { BucketDescription, JoinedBucket } from '../keyspace/types.js';
+import type {
+  BucketChanges,
+  BucketDescription,
+  BucketSpecification,
+  JoinedBucket,
+} from '../keyspace/types.js';
 import type { PlacementName } from '../placement/index.js';
 import type { NodeId } from '../protocol/log-core.js';
 
@@ -161,6 +166,44 @@ export interface MapHistory {
   readonly hasForked: boolean;
 }
 
+/** An entry of `security.users` (`applied-entries.ts`). */
+export interface AppliedUser {
+  /** @level 6 */
+  readonly name: string;
+  /** @level 6 */
+  readonly enabled: boolean;
+  /** The cost and salt of the password's hash. Absent: the entry has no password. @level 6 */
+  readonly salt?: string;
+  /** A digest of that hash. @level 6 */
+  readonly password: string;
+  /** A digest of the permissions. @level 6 */
+  readonly rules: string;
+}
+
+/** An entry of `buckets`. */
+export interface AppliedBucket {
+  /** @level 6 */
+  readonly name: string;
+  /** @level 6 */
+  readonly replication: BucketSpecification['replication'];
+  /** @level 6 */
+  readonly engine: BucketSpecification['engine'];
+  /** Absent: the entry has matched a bucket of either kind. @level 6 */
+  readonly keys?: BucketSpecification['keys'];
+  /** Those that differ from their defaults. @level 6 */
+  readonly settings: BucketChanges;
+}
+
+/** Entries of configurations, the oldest first. */
+export interface AppliedEntries {
+  /** Whether the record is as old as the cluster. Absent: entries may have been applied before it began. @level 6 */
+  readonly isComplete?: true;
+  /** @level 6 */
+  readonly users: readonly AppliedUser[];
+  /** @level 6 */
+  readonly buckets: readonly AppliedBucket[];
+}
+
 export interface ClusterMap {
   readonly epoch: number;
   readonly clusterName: string;
@@ -203,6 +246,8 @@ export interface ClusterMap {
   readonly arrangement?: Arrangement;
   /** Users and their rights. Absent: everything is allowed without a login. */
   readonly users?: readonly UserDescription[] | undefined;
+  /** The entries of configurations that the cluster has applied. Absent: it has no record of any. @level 6 */
+  readonly applied?: AppliedEntries;
   /** The ordinal for the next new node, unless it is in use. Absent: no node has joined yet. */
   readonly nextOrdinal?: number;
   /** Absent: the replicas of eventual buckets have never changed. */

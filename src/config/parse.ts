@@ -130,6 +130,7 @@ function fromDocument(
       repairBytesPerSecond: quorum.repairRate,
     },
     buckets: initialBuckets(document.buckets, parseEngine(engine), topology, cluster.databases),
+    ...(document.buckets.length === 0 ? {} : { listedBuckets: document.buckets.map(({ name }) => name) }),
     limits: limitsFrom(limits),
     log: document.log,
     sentinel: document.sentinel,

@@ -164,8 +164,10 @@ export interface NodeConfiguration {
     readonly syncStrategy: ConfiguredSyncStrategy;
   };
   readonly quorum: QuorumConfiguration;
-  /** Created when the cluster forms. */
+  /** The buckets with which a cluster forms. */
   readonly buckets: readonly BucketSpecification[];
+  /** The names of those that the file lists. They also apply to a cluster that exists. Absent: none. */
+  readonly listedBuckets?: readonly string[];
   readonly limits: {
     /** The node's memory budget. If absent, it follows from the memory of the container or machine. */
     readonly memoryBytes?: number;

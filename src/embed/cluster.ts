@@ -311,13 +311,11 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   try {
     // Written before the cluster can form: a formed cluster cannot be used without it.
     if (dir !== undefined) await writeLayout(dir, layout);
-    const wantedBuckets = options.buckets?.map(({ name }) => name);
     const members = withClusterSecret(await configurations(directory), dir);
     for (const configuration of members)
       nodes.push(
         new EmbeddedNode(configuration, {
           logger,
-          wantedBuckets,
           startThread: (start) => startNodeWorker(start, members.length),
         }),
       );

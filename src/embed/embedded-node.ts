@@ -24,7 +24,12 @@ import { checkBucketName } from '../client/bucket/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
-import { type BucketOptions, createBucketTogether, toPolicyJson } from '../client/bucket/create-bucket.js';
+import {
+  type BucketOptions,
+  createBucketTogether,
+  isListed,
+  toPolicyJson,
+} from '../client/bucket/create-bucket.js';
 import { ClientChannels } from '../client/channels/channels.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { callHook, warn } from '../client/known-options.js';
@@ -81,7 +86,6 @@ export interface NodeThread {
 export interface EmbeddedNodeOptions {
   /** Gets the node's log lines of `log.level` and above. Default: they are dropped. */
   readonly logger?: Logger | undefined;
-  readonly wantedBuckets?: WorkerStart['wantedBuckets'];
   readonly opensPorts?: boolean;
   /** @internal */
   readonly sharedLock?: WorkerStart['sharedLock'];
@@ -151,7 +155,7 @@ export class EmbeddedNode implements Store {
     );
     this.#stopTimeoutMs = options.stopTimeoutMs ?? STOP_TIMEOUT_MS;
     const logLevel = options.logger === undefined ? 'silent' : configuration.log.level;
-    const { wantedBuckets, temporary, opensPorts = true } = options;
+    const { temporary, opensPorts = true } = options;
     this.#opensPorts = opensPorts;
     this.#scheme = configuration.security?.tls === undefined ? 'redis' : 'rediss';
     // A node with ports may have peers, for which its reads wait.
@@ -160,7 +164,6 @@ export class EmbeddedNode implements Store {
     const thread: NodeThread = (options.startThread ?? startNodeWorker)({
       configuration,
       logLevel,
-      wantedBuckets,
       opensPorts,
       sharedLock: options.sharedLock,
       restartLock: options.restartLock,
@@ -239,12 +242,14 @@ export class EmbeddedNode implements Store {
   }
 
   async createBucket(policy: BucketOptions, options?: CallOptions): Promise<Bucket> {
-    await createBucketTogether(policy, options, async (wanted, signal) => {
+    const kind = isListed(options) ? 'apply-bucket' : 'create-bucket';
+    const request = async (wanted: BucketOptions, signal?: AbortSignal): Promise<void> => {
       const plain = toPolicyJson(wanted);
       // The schemas take long to load, and this thread usually has them already.
       const { parseBucket } = await import('./configuration-check.js');
-      await this.#request({ kind: 'create-bucket', bucket: parseBucket(plain) }, signal);
-    });
+      await this.#request({ kind, bucket: parseBucket(plain) }, signal);
+    };
+    await (isListed(options) ? request(policy) : createBucketTogether(policy, options, request));
     return this.bucket(policy.name);
   }
 

@@ -14,9 +14,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { REAL_WAIT_CLOCK } from '../api/operations/wait-clock.js';
 import { type ServedNode, serveNode } from '../api/serve.js';
 import { isEphemeralId } from '../base/ephemeral-ids.js';
-import { type ErrorCode, QuoinError } from '../base/errors.js';
+import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import type { BucketSpecification } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import type { OffPool } from '../env/real/background/off-pool.js';
 import { ensureBucket } from '../node/ensure-bucket.js';
@@ -42,14 +41,6 @@ const LASTING_MS = 10_000;
 /** An ephemeral node that stops waits this long for its removal. After that the cluster removes it by itself. */
 const EPHEMERAL_LEAVE_MS = 2000;
 
-/** With these errors the cluster has neither made nor rejected a change. */
-const UNDECIDED: ReadonlySet<ErrorCode> = new Set([
-  'NO_LEADER',
-  'OUTCOME_UNKNOWN',
-  'STARTING',
-  'SHUTTING_DOWN',
-]);
-
 export type Post = (message: FromWorker, transfer?: readonly ArrayBuffer[]) => void;
 
 export class NodeRunner {
@@ -68,9 +59,6 @@ export class NodeRunner {
   readonly #requests = new Map<number, AbortController>();
   /** Messages that wait for the node to start. */
   readonly #early: ToWorker[] = [];
-  /** The buckets of the options that have not been created or compared yet. */
-  #wantedBuckets: readonly BucketSpecification[];
-  #isCreatingBucket = false;
   #requestStop: () => void = () => {};
   #isStopRequested = false;
   #isLeaveRequested = false;
@@ -90,15 +78,7 @@ export class NodeRunner {
   };
 
   constructor(
-    {
-      configuration,
-      logLevel,
-      wantedBuckets = [],
-      opensPorts = true,
-      sharedLock,
-      restartLock,
-      mailbox,
-    }: WorkerStart,
+    { configuration, logLevel, opensPorts = true, sharedLock, restartLock, mailbox }: WorkerStart,
     post: Post,
     offPool?: OffPool,
   ) {
@@ -115,11 +95,6 @@ export class NodeRunner {
     );
     this.#configuration = configuration;
     this.#isEphemeral = isEphemeralId(configuration.node.id);
-    // The map of a static store follows from its files.
-    const listed = configuration.cluster.topology === 'static' ? [] : wantedBuckets;
-    this.#wantedBuckets = configuration.buckets
-      .filter(({ name }) => listed.includes(name))
-      .map(({ id: _, ...bucket }) => bucket);
     this.#stopRequested = new Promise((resolve) => {
       this.#requestStop = () => resolve(undefined);
     });
@@ -175,9 +150,7 @@ export class NodeRunner {
   }
 
   async #serve(configuration: NodeConfiguration): Promise<void> {
-    const createdBuckets = this.#wantedBuckets.map(({ name }) => name);
     const served = await serveNode(configuration, this.#logger, {
-      createdBuckets,
       opensPorts: this.#opensPorts,
       sharedLock: this.#sharedLock,
       heldLock: this.#restartLock,
@@ -225,6 +198,7 @@ export class NodeRunner {
           ending.signal,
         ))
           this.#post({ kind: 'warning', message: `${request.file}: ${warning}` });
+      else if (request.kind === 'apply-bucket') await node.admin.buckets.apply(request.bucket);
       else await ensureBucket(node, request.bucket);
       this.#post({ kind: 'reply', id });
     } catch (error) {
@@ -264,7 +238,7 @@ export class NodeRunner {
       if (!isLeaving) this.#stopPolling();
       return;
     }
-    const reason = explainNotReady(node) ?? this.#createWantedBucket(node);
+    const reason = explainNotReady(node);
     this.#report(reason);
     if (reason !== undefined) return;
     this.#isReady = true;
@@ -281,33 +255,6 @@ export class NodeRunner {
     else if (reason === undefined || this.#wait.isLasting || nowMs - this.#wait.sinceMs < LASTING_MS) return;
     else this.#wait.isLasting = true;
     this.#post({ kind: 'waiting', reason, isLasting: this.#wait.isLasting });
-  }
-
-  /** Starts creating the next configured bucket, and returns that as the reason to wait. Returns undefined when none is left. */
-  #createWantedBucket(node: Node): string | undefined {
-    const [first] = this.#wantedBuckets;
-    if (first === undefined) return undefined;
-    if (!this.#isCreatingBucket) void this.#createWantedBuckets(node);
-    return `waits for the cluster to create bucket '${first.name}'`;
-  }
-
-  async #createWantedBuckets(node: Node): Promise<void> {
-    this.#isCreatingBucket = true;
-    for (const bucket of this.#wantedBuckets) {
-      try {
-        await ensureBucket(node, bucket);
-      } catch (error) {
-        // The next check tries again.
-        if (error instanceof QuoinError && UNDECIDED.has(error.code)) break;
-        // The node starts all the same: an operator may have changed the policy on purpose.
-        const { message, remedy = '' } = toFailure(error);
-        const warning = `buckets: '${bucket.name}' is not applied: ${message}. ${remedy}`.trimEnd();
-        this.#logger.warn({}, warning);
-        this.#post({ kind: 'warning', message: warning });
-      }
-      this.#wantedBuckets = this.#wantedBuckets.slice(1);
-    }
-    this.#isCreatingBucket = false;
   }
 }
 

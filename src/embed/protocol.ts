@@ -16,8 +16,6 @@ export interface WorkerStart {
   readonly configuration: NodeConfiguration;
   /** Log lines of at least this level are sent to the application; 'silent': none. */
   readonly logLevel: LogLevel;
-  /** The buckets that the application has listed. The node creates the missing ones before it is ready. */
-  readonly wantedBuckets?: readonly string[] | undefined;
   /** If false, the node listens nowhere. Default: true. */
   readonly opensPorts?: boolean;
   /** The directory's lock, if the application's thread holds it. The node then serves other processes. */
@@ -33,6 +31,8 @@ export interface WorkerStart {
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */
 export type EmbeddedNodeRequest =
   | { readonly kind: 'create-bucket'; readonly bucket: BucketSpecification }
+  /** An entry of the option `buckets`. */
+  | { readonly kind: 'apply-bucket'; readonly bucket: BucketSpecification }
   | { readonly kind: 'backup'; readonly file: string }
   | { readonly kind: 'leave' };
 

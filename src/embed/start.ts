@@ -11,7 +11,7 @@ import { freePorts, START_ATTEMPTS } from './ports.js';
 import { withEarlyWorker } from './start-worker.js';
 import { TemporaryDirectory } from './temporary-directory.js';
 
-/** The keys, values and defaults of the configuration file, and a logger. Missing `buckets` are created before `ready()` resolves. */
+/** The keys, values and defaults of the configuration file, and a logger. `buckets` and `security.users` are applied before `ready()` resolves. */
 export interface StartNodeOptions extends NodeSettings {
   /** Gets the node's log lines of `log.level` and above; pino and similar loggers fit. Default: they are dropped. */
   readonly logger?: Logger;
@@ -56,9 +56,11 @@ export async function toNodeConfiguration(
       'CONFIG_INVALID',
       `${origin}: log.format: leave it out; the logger formats the lines`,
     );
-  const { buildFromValue, withAccessVariables } = await import('./configuration-check.js');
+  const { buildFromValue, checkPasswords, withAccessVariables } = await import('./configuration-check.js');
   const rules = options.security?.users === undefined ? undefined : await import('../access/rules.js');
-  return withAbsolutePaths(buildFromValue(withAccessVariables(plain, process.env), origin, rules?.parseUser));
+  const configuration = buildFromValue(withAccessVariables(plain, process.env), origin, rules?.parseUser);
+  checkPasswords(configuration, origin);
+  return withAbsolutePaths(configuration);
 }
 
 /** Replaces ports 0 by free ones before the start, because the other nodes and cluster clients need the numbers. */
@@ -111,10 +113,7 @@ async function waitUntilStarted(node: EmbeddedNode): Promise<EmbeddedNode> {
 
 async function startEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
   const given = await toNodeConfiguration(options, 'startNode');
-  const embedding = {
-    logger: options.logger,
-    wantedBuckets: options.buckets?.map(({ name }) => name),
-  };
+  const embedding = { logger: options.logger };
   const choose = (server: 'resp' | 'http' | 'grpc'): string =>
     options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];
   const listen = { ...given.listen, resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };

@@ -66,7 +66,10 @@ function checkSamePolicy(existing: BucketDescription, wanted: BucketSpecificatio
 
 /** Creates the bucket unless it exists with the same policy. */
 export async function ensureBucket(
-  node: Pick<NodeServer, 'data' | 'admin'>,
+  node: {
+    readonly data: Pick<NodeServer['data'], 'bucketByName'>;
+    readonly admin: { readonly buckets: Pick<NodeServer['admin']['buckets'], 'create'> };
+  },
   wanted: BucketSpecification,
 ): Promise<{ readonly bucket: BucketDescription; readonly isNew: boolean }> {
   let bucket = node.data.bucketByName(wanted.name);

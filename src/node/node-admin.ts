@@ -5,8 +5,8 @@ import { Compactor } from '../recovery/disk-space/compactor.js';
 import type { TopologyName } from '../topology/names.js';
 import type { ShardAdministration } from '../topology/topology.js';
 import { waitUntilHandedOver } from './cleaning.js';
-import type { NodeDependencies } from './lifecycle.js';
-import type { NodeParts } from './parts.js';
+import { ensureBucket } from './ensure-bucket.js';
+import type { NodeDependencies, NodeLifecycle } from './lifecycle.js';
 import type { AdminApi } from './types.js';
 
 const NO_SHARDS: ShardAdministration = {
@@ -23,7 +23,7 @@ const NO_SHARDS: ShardAdministration = {
 };
 
 export function createAdminApi(
-  parts: NodeParts,
+  { parts, entries }: Pick<NodeLifecycle, 'parts' | 'entries'>,
   { checkEngine }: NodeDependencies,
   topology: TopologyName,
 ): AdminApi {
@@ -40,6 +40,12 @@ export function createAdminApi(
       },
       update: buckets.update.bind(buckets),
       drop: buckets.drop.bind(buckets),
+      apply: async (specification, checkUpdate) => {
+        if (topology !== 'static') return await entries.applyBucket(specification, checkUpdate);
+        // The files of a sharded store decide its buckets, so an entry can only agree with them.
+        const data = { bucketByName: (name: string) => parts.known.bucketsByName.get(name) };
+        await ensureBucket({ data, admin: { buckets } }, specification);
+      },
     },
     nodes,
     slots,

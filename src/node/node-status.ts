@@ -92,12 +92,13 @@ export class StatusService implements StatusApi {
     const { known, topology } = this.#parts;
     // Revoked rights must not wait for a disk that hangs.
     const map = known.latest ?? this.#lifecycle.storedMap;
-    if (map !== undefined) return map.users;
+    if (map !== undefined) return this.#lifecycle.entries.holdsClients ? 'unknown' : map.users;
     if (!topology.isFirst) return 'unknown';
     const { users } = this.#resources;
-    if (users.length > 0) return users;
+    const { join, topology: name } = this.#configuration.cluster;
+    if (users.length > 0 && (name === 'static' || join.length <= 1)) return users;
     // The configuration may be older than the users of the cluster, and this directory may be new, so the other nodes have to be asked.
-    return this.#configuration.cluster.join.length === 0 ? 'none yet' : 'unknown';
+    return join.length === 0 ? 'none yet' : 'unknown';
   }
 
   clusterTimeMs(): number {

@@ -28,13 +28,18 @@ export class Node implements NodeServer {
     this.topology = configuration.cluster.topology;
     this.#lifecycle = new NodeLifecycle(configuration, dependencies, resources);
     this.data = new DataService(this.#lifecycle, resources.self, traffic);
-    this.admin = createAdminApi(this.#lifecycle.parts, dependencies, this.topology);
+    this.admin = createAdminApi(this.#lifecycle, dependencies, this.topology);
     this.status = new StatusService(this.#lifecycle, configuration, resources, traffic);
   }
 
   /** See `NodeLifecycle.open`. */
   open(): Promise<void> {
     return this.#lifecycle.open();
+  }
+
+  /** See `ConfiguredEntries.whenAttempted`. */
+  whenConfigured(): Promise<void> {
+    return this.#lifecycle.entries.whenAttempted();
   }
 
   /** See `requestRemoval`. */

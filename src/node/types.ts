@@ -3,7 +3,7 @@
 import type { KnownUsers } from '../access/user.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { StoreFile } from '../engine/types.js';
-import type { BucketDescription } from '../keyspace/types.js';
+import type { BucketDescription, BucketSpecification } from '../keyspace/types.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { LoadDigest } from '../protocol/swim/types.js';
 import type { DamageCounters } from '../recovery/damage-monitor.js';
@@ -177,7 +177,10 @@ export interface DataApi {
 
 /** Changes the cluster, and runs the operators' other tasks. */
 export interface AdminApi {
-  readonly buckets: Pick<BucketAdministration, 'create' | 'update' | 'drop'>;
+  readonly buckets: Pick<BucketAdministration, 'create' | 'update' | 'drop'> & {
+    /** Applies an entry of an application's `buckets` once (`configured/`). `checkUpdate` may refuse a change of an existing bucket. */
+    apply(bucket: BucketSpecification, checkUpdate?: () => void): Promise<void>;
+  };
   readonly nodes: Pick<NodeAdministration, 'remove' | 'replace' | 'admit'>;
   readonly slots: Pick<SlotAdministration, 'plan' | 'pause'>;
   readonly users: UserAdministration;

@@ -15,7 +15,7 @@ import type {
   OwnedSlots,
   SlotMigration,
 } from '../cluster/map.js';
-import type { ArrivedSlots, FilledReport, MigrationReport } from '../cluster/map-change.js';
+import type { ArrivedSlots, FilledReport, MapChange, MigrationReport } from '../cluster/map-change.js';
 import type { Env } from '../env/env.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import type { EntryRejection, FoundingVote, Hello } from '../peers/hello.js';
@@ -219,6 +219,8 @@ export interface Topology extends MessageReceiver {
   readonly nodes: NodeAdministration;
   readonly slots: SlotAdministration;
   readonly users: UserAdministration;
+  /** Makes a change, and resolves when this node has the newest map that it has heard of. Absent if files decide the map. */
+  changeMap?(change: MapChange): Promise<void>;
   /** Raises the level in the map. The caller has made sure that all nodes support it. */
   raiseLevel(level: number): Promise<void>;
   /** Called with each new map to choose the nodes to which this node keeps links. If absent, it keeps links to all nodes. */

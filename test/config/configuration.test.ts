@@ -54,6 +54,7 @@ log:     { level: info, format: json }
 describe('a configuration', () => {
   test('holds every key of the documented file', () => {
     expect(parseConfiguration(FULL, 'quoin.yaml')).toEqual({
+      listedBuckets: expect.arrayContaining(['ledger', 'sessions']),
       sentinel: { masterName: 'mymaster', allowAnonymous: false },
       node: {
         id: 'n1',

@@ -54,21 +54,21 @@ test.each([
   expect(readPassword(VARIABLE, 'security.users[0].password=x')).toBe('x');
 });
 
-test.each([
-  ['pa$$word', 0],
-  ['$ecret', 0],
-  [`$${NAME}`, 1],
-  [`a${VARIABLE}`, 1],
-  [`\${${NAME}:-x}`, 1],
-  ['null', 1],
-])('the password %s stays, with %i warnings', (password, count) => {
-  vi.stubEnv(NAME, 'other');
-  const { configuration, warnings } = loadConfiguration(undefined, [
-    `security.users=[{name: a, password: "${password}"}]`,
-  ]);
-  expect(configuration.security?.users?.[0]?.password).toBe(password);
-  expect(warnings).toHaveLength(count);
+const loadPassword = (password: string) =>
+  loadConfiguration(undefined, [`security.users=[{name: a, password: "${password}"}]`]);
+
+test.each(['pa$$word', '$ecret'])('the password %s stays, without a warning', (password) => {
+  const { configuration, warnings } = loadPassword(password);
+  expect([configuration.security?.users?.[0]?.password, warnings]).toEqual([password, []]);
 });
+
+test.each([`$${NAME}`, `a${VARIABLE}`, `\${${NAME}:-x}`, 'null'])(
+  'the password %s stops the start',
+  (password) => {
+    vi.stubEnv(NAME, 'other');
+    expect(() => loadPassword(password)).toThrow('security.users[0].password: looks like a placeholder');
+  },
+);
 
 test.each([
   ...[`aws-${VARIABLE}`, `\${${NAME}:-a}`, `$${NAME}`, 'aws-$zone', '$(ZONE)', '{{ zone }}', '%ZONE%'].map(

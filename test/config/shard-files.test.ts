@@ -144,7 +144,7 @@ describe('the configuration of a node', () => {
     expect(hasShardsAlone).toBe(true);
     expect(configuration).toEqual({ ...rest, cluster: sameCluster });
     expect(parseConfiguration(JSON.stringify(toConfigurationDocument(configuration)), 'shards.yaml')).toEqual(
-      configuration,
+      { ...configuration, listedBuckets: expect.any(Array) },
     );
   });
 

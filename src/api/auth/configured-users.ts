@@ -1,10 +1,11 @@
-/** The users of a configuration file, with their passwords hashed, for the first map of a cluster. */
+/** The users of a configuration file, with their passwords hashed. `node/configured/` applies them to a cluster that exists. */
 import { createHash } from 'node:crypto';
-import { describeUser, parseUser } from '../../access/rules.js';
-import { allUsers, DEFAULT_RULES, DEFAULT_USER, newUser, type UserDescription } from '../../access/user.js';
+import { parseUser } from '../../access/rules.js';
+import { DEFAULT_USER, newUser, type UserDescription } from '../../access/user.js';
 import { invariant } from '../../base/errors.js';
 import type { NodeConfiguration } from '../../config/types.js';
-import { digestPassword, hashPassword, verifyPassword } from './passwords.js';
+import type { RehashPassword } from '../../node/configured/user-plan.js';
+import { digestPassword, hashPassword, hashPasswordWith } from './passwords.js';
 
 const SALT_BYTES = 16;
 
@@ -42,36 +43,15 @@ export async function configuredUsers({
   return [...described, newUser(DEFAULT_USER)];
 }
 
-const formatUserRules = (user: UserDescription): string => describeUser({ ...user, passwords: [] });
-
-/**
- * Names of configured users that the running cluster lacks or has with other rules: the configuration counts only when a cluster forms.
- * `configured`: the result of `configuredUsers`. `known`: the users of the map.
- */
-export async function ignoredUsers(
-  { security }: NodeConfiguration,
-  configured: readonly UserDescription[],
-  known: readonly UserDescription[] | undefined,
-): Promise<readonly string[]> {
-  const ignored: string[] = [];
-  for (const user of configured) {
-    const { name, passwords } = user;
-    const found = allUsers(known).find((one) => one.name === name);
-    const { password: typed, rules } = security?.users?.find((one) => one.name === name) ?? {};
-    const isSame =
-      found !== undefined &&
-      // The default rules (`DEFAULT_RULES`) may have been different when the cluster formed.
-      (rules === DEFAULT_RULES.join(' ') || formatUserRules(found) === formatUserRules(user)) &&
-      (passwords.every((stored) => found.passwords.includes(stored)) ||
-        // The stored hash has a different salt if `cluster.join` has changed since then.
-        (typed !== undefined && (await hasPassword(found, typed))));
-    if (!isSame) ignored.push(name);
-  }
-  return ignored;
-}
-
-async function hasPassword({ passwords }: UserDescription, password: string): Promise<boolean> {
-  for (const stored of passwords)
-    if (await verifyPassword(digestPassword(password), stored, 'configuration')) return true;
-  return false;
+/** Returns a function that hashes a configured password with another salt, once for each. */
+export function createRehasher({ security }: NodeConfiguration): RehashPassword {
+  const hashes = new Map<string, Promise<string>>();
+  return async (user, salt) => {
+    const password = security?.users?.find(({ name }) => name === user)?.password;
+    if (password === undefined) return undefined;
+    const key = `${user} ${salt}`;
+    const hashing = hashes.get(key) ?? hashPasswordWith(digestPassword(password), salt);
+    hashes.set(key, hashing);
+    return await hashing;
+  };
 }

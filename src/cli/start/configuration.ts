@@ -2,8 +2,10 @@
 import { dirname, resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import {
+  checkPasswords,
   decodeText,
   findUnexpandedKeys,
+  isPlaceholder,
   type NodeConfiguration,
   type NodeSelection,
   parseConfiguration,
@@ -71,22 +73,11 @@ function findIneffectiveSettings({ node, cluster }: NodeConfiguration): readonly
     : [];
 }
 
-/** Other programs replace these: `$NAME`, `${NAME:-default}`, `$(NAME)`, `{{ name }}`, and YAML's words for no value. */
-const PLACEHOLDER = /^(\$[A-Z_][A-Z\d_]*|\$\(.+\)|\{\{.+\}\}|null|~)$|\$\{.+\}/;
-
-/** Returns the keys of the secrets that look like placeholders. */
-function findPlaceholderSecrets({ security, slack }: NodeConfiguration): readonly string[] {
-  const passwords = (security?.users ?? []).map(({ password }, index) => ({
-    key: `security.users[${index}].password`,
-    secret: password,
-  }));
-  return [
-    ...passwords,
-    { key: 'slack.signingSecret', secret: slack?.signingSecret },
-    { key: 'slack.botToken', secret: slack?.botToken },
-  ]
-    .filter(({ secret = '' }) => PLACEHOLDER.test(secret))
-    .map(({ key }) => key);
+/** Returns the keys of Slack's secrets that look like placeholders. */
+function findPlaceholderSecrets({ slack }: NodeConfiguration): readonly string[] {
+  return (['signingSecret', 'botToken'] as const)
+    .filter((key) => isPlaceholder(slack?.[key]))
+    .map((key) => `slack.${key}`);
 }
 
 /** Such a text is a valid value, so it gets only a warning. */
@@ -108,6 +99,7 @@ export function loadConfiguration(
 ): LoadedConfiguration {
   const text = file === undefined ? '' : readConfigurationFile(file);
   const configuration = parseConfiguration(text, file ?? 'defaults', overrides, choice);
+  checkPasswords(configuration, file ?? '--set');
   const paths = new ConfiguredPaths();
   const { node, storage, security } = configuration;
   const { mirrorDir } = storage;

@@ -123,3 +123,29 @@ export async function requestBucket(
     });
   }
 }
+
+/** Code of an earlier hot reload may have made the store, so the symbol is a shared one. */
+const LISTED = Symbol.for('quoin.listed-bucket');
+
+/** With these options, `createBucket` applies its policy as an entry of the option `buckets`. */
+export const AS_LISTED: CallOptions & { readonly [LISTED]: true } = { [LISTED]: true };
+
+export function isListed(options: CallOptions | undefined): boolean {
+  return typeof options === 'object' && options !== null && LISTED in options;
+}
+
+/** Asks a node to apply an entry of the option `buckets`. */
+export async function requestListedBucket(caller: CallDispatcher, policy: BucketOptions): Promise<void> {
+  const body = toPolicyJson(policy);
+  try {
+    await caller.run(new EnsureBucketCall('PUT', `/v1/buckets/${policy.name}/entry`, body), undefined);
+  } catch (error) {
+    if (!hasErrorCode(error, 'NOT_FOUND')) throw error;
+    // A node of 0.9 can only create the bucket, and cannot tell a changed entry from the work of `quoin bucket update`.
+    await createBucketTogether(policy, undefined, (wanted) => requestBucket(caller, wanted, undefined)).catch(
+      (cause: unknown) => {
+        if (!hasErrorCode(cause, 'BUCKET_EXISTS')) throw cause;
+      },
+    );
+  }
+}

@@ -16,8 +16,11 @@
  */
 
 import type { UserDescription } from '../../access/user.js';
+import { getLevel } from '../../base/levels.js';
 import { hash32 } from '../../base/slots.js';
+import { applyEntries, withEntries } from '../../cluster/applied-entries.js';
 import {
+  type AppliedEntries,
   bucketsByNumber,
   type ClusterMap,
   getGroupSize,
@@ -43,6 +46,8 @@ export type RingChange =
   | { readonly change: 'add-bucket'; readonly bucket: BucketDescription }
   /** `numbers` holds all numbers that the bucket had when the change was decided, since another bucket may have its name by now. */
   | { readonly change: 'bucket'; readonly numbers: readonly number[]; readonly asked: ChangeOfBucket }
+  /** What `apply-entries` has decided. @level 6 */
+  | { readonly change: 'entries'; readonly entries: AppliedEntries; readonly effect?: RingChange }
   /** A change from the history of an earlier version, which rejected it too. */
   | { readonly change: 'refused' };
 
@@ -82,6 +87,15 @@ export function decide(
   { id, change, by }: RequestedChange,
   versions: readonly MadeVersion[],
 ): DecidedChange {
+  if (change.change === 'apply-entries') {
+    const { entries } = change;
+    const effect = change.effect && decide(map, { id, change: change.effect, by }, versions);
+    const { answer: response } = applyEntries(map, entries, () => effect);
+    return {
+      answer: response,
+      change: { change: 'entries', entries, ...(effect && { effect: effect.change }) },
+    };
+  }
   if (change.change === 'create-bucket') {
     const { replication } = change.bucket;
     if (!holdsReplication('chord', replication)) {
@@ -166,6 +180,8 @@ export function applyRingChange(map: ClusterMap, change: RingChange): ChangeResu
       return addBucket(map, change.bucket);
     case 'bucket':
       return changeBucket(map, change.numbers, change.asked);
+    case 'entries':
+      return addEntries(map, change.entries, change.effect);
     case 'refused':
       return refused('CONDITION_FAILED', 'the change was refused when it was made');
     case 'user-versions': {
@@ -178,6 +194,19 @@ export function applyRingChange(map: ClusterMap, change: RingChange): ChangeResu
     default:
       return tryApplyChange(map, change);
   }
+}
+
+/**
+ * Two parts of a ring may each apply an entry. The later one changes nothing, since it could undo a command in between. But a bucket
+ * that it has created holds records, and is joined to the first.
+ */
+function addEntries(map: ClusterMap, entries: AppliedEntries, effect: RingChange | undefined): ChangeResult {
+  const applied = withEntries(map, entries);
+  const counts = effect !== undefined && (applied !== undefined || effect.change === 'add-bucket');
+  const result: ChangeResult = counts
+    ? applyRingChange(map, effect)
+    : { answer: { ok: true, level: getLevel(map) } };
+  return applied === undefined ? result : { ...result, changed: { ...result.changed, applied } };
 }
 
 /** Returns an unused bucket number. `seed` is random, and the same on all nodes. */

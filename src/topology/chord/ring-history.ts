@@ -11,6 +11,7 @@
  * - a node's report of its records does not count when earlier changes turn up later: it was about other keys.
  */
 import { hash32 } from '../../base/slots.js';
+import { digestEntry } from '../../cluster/applied-entries.js';
 import { pruneMap } from '../../cluster/arrangement.js';
 import { type ClusterMap, type MapHistory, plannedOwners } from '../../cluster/map.js';
 import type { MapResponse } from '../../cluster/map-change.js';
@@ -139,15 +140,20 @@ interface Replay {
   readonly overruled: readonly OverruledChange[];
 }
 
-/** Versions of users in these changes. A change that was sent to two nodes counts once. */
+/** Versions of users in these changes. A change that was sent to two nodes counts once, and so does an entry that two have applied. */
 function listUserVersions(changes: readonly MadeChange[]): MadeVersion[] {
   const versions = new Map<string, readonly MadeVersion[]>();
-  for (const { id, change } of changes)
-    if (change.change === 'user-versions' && !versions.has(id))
+  for (const made of changes) {
+    const { id, change } =
+      made.change.change === 'entries'
+        ? { id: digestEntry(made.change.entries), change: made.change.effect }
+        : made;
+    if (change?.change === 'user-versions' && !versions.has(id))
       versions.set(
         id,
         change.versions.map((version) => ({ ...version, id })),
       );
+  }
   return [...versions.values()].flat();
 }
 

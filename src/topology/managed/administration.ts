@@ -10,6 +10,7 @@ import { withoutRelease } from '../../cluster/level-changes.js';
 import type { GroupDescription, NodeDescription, OwnedSlots, SlotMigration } from '../../cluster/map.js';
 import {
   type ArrivedSlots,
+  checkAccepted,
   type FilledReport,
   type MapChange,
   type MapResponse,
@@ -140,6 +141,11 @@ export class Administration {
 
   raiseLevel(level: number): Promise<number> {
     return this.#submit({ change: 'raise-level', level }, unwrapLevel);
+  }
+
+  /** Submits a change whose result the caller reads from the map. */
+  changeMap(change: MapChange): Promise<void> {
+    return this.#submit(change, checkAccepted);
   }
 
   setUser(user: UserDescription): Promise<UserDescription> {

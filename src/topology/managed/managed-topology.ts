@@ -7,7 +7,7 @@ import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { getLevel } from '../../base/levels.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
-import type { MapResponse } from '../../cluster/map-change.js';
+import type { MapChange, MapResponse } from '../../cluster/map-change.js';
 import { decodeMap, encodeMap, parseClusterId } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { EntryRejection, FoundingVote, Hello } from '../../peers/hello.js';
@@ -151,6 +151,15 @@ export class ManagedTopology implements Topology {
     const reason = this.#host.notServing();
     if (reason !== undefined) throw new QuoinError('STARTING', reason);
     return this.#administration;
+  }
+
+  async changeMap(change: MapChange): Promise<void> {
+    const { known, peers } = this.#host;
+    await this.buckets.spread(
+      // The frame of the reply has told this node the epoch of the one that decided.
+      () => this.#administration.changeMap(change).then(() => Math.max(peers.newestEpoch, known.latestEpoch)),
+      (epoch) => known.epoch >= epoch,
+    );
   }
 
   async raiseLevel(level: number): Promise<void> {

@@ -1,9 +1,12 @@
 import { afterAll, expect, test } from 'vitest';
-import type { UserDescription } from '../../../src/access/user.js';
 import { AccessControl } from '../../../src/api/auth/access-control.js';
-import { configuredUsers, ignoredUsers } from '../../../src/api/auth/configured-users.js';
+import { configuredUsers, createRehasher } from '../../../src/api/auth/configured-users.js';
+import { digestPassword } from '../../../src/api/auth/passwords.js';
 import { listExposureWarnings } from '../../../src/api/exposure.js';
+import { firstAppliedEntries, toAppliedUser } from '../../../src/cluster/applied-entries.js';
+import type { ClusterMap } from '../../../src/cluster/map.js';
 import { parseConfiguration } from '../../../src/config/index.js';
+import { planUser } from '../../../src/node/configured/user-plan.js';
 import { useCheapHashes } from '../../support/users.js';
 
 afterAll(useCheapHashes());
@@ -28,24 +31,28 @@ test('all first nodes have the same users, and no other user can log in', async 
   expect(new Set((await Promise.all(logins)).map((account) => account?.name))).toEqual(new Set(['admin']));
 });
 
-test("configured users that differ from the running cluster's are reported as ignored", async () => {
-  const ignored = async (text: string, known: readonly UserDescription[] | undefined) => {
-    const configuration = parseConfiguration(text, 'quoin.yaml');
-    return await ignoredUsers(configuration, await configuredUsers(configuration), known);
+test('a node with another cluster.join recognizes a recorded password, which the record does not reveal', async () => {
+  const first = await configuredUsers(parseConfiguration(FILE, 'quoin.yaml'));
+  const map = { ...({} as ClusterMap), users: first, ...firstAppliedEntries(6, first, []) };
+  expect(JSON.stringify(map.applied)).not.toContain(digestPassword('let me in').slice(0, 8));
+  const plan = async (text: string) => {
+    const configuration = parseConfiguration(text.replace(', 10.0.0.2:9001', ''), 'quoin.yaml');
+    const users = await configuredUsers(configuration);
+    const context = {
+      map,
+      founding: undefined,
+      canRecord: true,
+      users,
+      rehash: createRehasher(configuration),
+    };
+    expect(toAppliedUser(users[0]!).password).not.toBe(map.applied?.users[0]?.password);
+    return await planUser(context, users[0]!, false);
   };
-  const users = await configuredUsers(parseConfiguration(FILE, 'quoin.yaml'));
-  expect(await ignored(FILE, users)).toEqual([]);
-  // The list changes the salt, not the password.
-  expect(await ignored(FILE.replace(', 10.0.0.2:9001', ''), users)).toEqual([]);
-  expect(await ignored(FILE.replace('let me in', 'open'), users)).toEqual(['admin']);
-  expect(await ignored(FILE.replace('+@all', '+@read'), users)).toEqual(['admin']);
-  // A user created by an earlier version has that version's default rights.
-  const usual = FILE.replace(", rules: '~* +@all'", '');
-  const [earlier, ...others] = await configuredUsers(parseConfiguration(usual, 'quoin.yaml'));
-  expect(await ignored(usual, [{ ...earlier!, channels: [] }, ...others])).toEqual([]);
-  // An operator adds users to the file of a cluster that has none, and wrongly believes that it is protected.
-  expect(await ignored(FILE, undefined)).toEqual(['admin', 'default']);
-  expect(await ignored('{ node: { id: n1 } }', users)).toEqual([]);
+  expect(await plan(FILE)).toEqual({});
+  expect(await plan(FILE.replace('+@all', '+@read'))).toMatchObject({
+    effect: { user: { passwords: first[0]!.passwords, commands: ['+@read'] } },
+  });
+  expect(await plan(FILE.replace('let me in', 'open'))).toHaveProperty('effect');
 });
 
 test('the configured users of a sharded store do not depend on its number of shards', async () => {

@@ -18,7 +18,10 @@ buckets: [{ name: sessions }, { name: db2, ttl: 1s }, { name: default, engine: m
     ['db2', 'lmdb', 'together', 1000],
     ['sessions', 'lmdb', 'together', 0],
   ]);
-  expect(parse(JSON.stringify(toConfigurationDocument(configuration)))).toEqual(configuration);
+  expect(parse(JSON.stringify(toConfigurationDocument(configuration)))).toEqual({
+    ...configuration,
+    listedBuckets: expect.any(Array),
+  });
   expect(() => parse('cluster: { databases: 0 }')).toThrow('cluster.databases: must be a whole number');
   expect(() => parse('cluster: { databases: 16, topology: chord }')).toThrow('needs the topology managed');
 });

@@ -189,7 +189,7 @@ test('a ring follows weights, positions and replicas too', async () => {
   await expectAll(world, nodes[3]!, ['eventual']);
 });
 
-test('a bucket that was added to the configuration is not made, and a warning names it', async () => {
+test('a database that was added to cluster.databases is not made, and a warning names it', async () => {
   const world = new NodeWorld('more buckets', 1, { keys: 'spread' });
   const warnings: unknown[] = [];
   const logger = { ...SILENT_LOGGER, warn: (fields: object) => warnings.push(fields) };
@@ -197,9 +197,9 @@ test('a bucket that was added to the configuration is not made, and a warning na
   const first = await world.start(0, join);
   await world.until('it serves', () => first.status.ready());
   world.crash(0);
-  const buckets = [SPREAD_BUCKET, { ...SPREAD_BUCKET, name: 'raft' }, { ...SPREAD_BUCKET, name: 'orders' }];
+  const buckets = [SPREAD_BUCKET, { ...SPREAD_BUCKET, name: 'raft' }, { ...SPREAD_BUCKET, name: 'db1' }];
   const again = await world.start(0, { ...join, buckets, logger });
   await world.until('it serves again', () => again.status.ready());
-  expect(again.data.bucketByName('orders')).toBeUndefined();
-  expect(warnings).toEqual([{ buckets: ['orders'] }]);
+  expect(again.data.bucketByName('db1')).toBeUndefined();
+  expect(warnings).toEqual([{ buckets: ['db1'] }]);
 });

@@ -394,16 +394,12 @@ describe('instances of a service', () => {
     expect(existsSync(join(directory, 'n2.removed', 'node.json'))).toBe(true);
   });
 
-  test('of a new version create its new buckets, and warn about a differing policy', async () => {
+  test('of a new version create its new buckets, and apply a longer ttl', async () => {
     const node = { dataDir: join(directory, 'n1') };
     await (await startReady({ node, buckets: [{ name: 'carts', ttl: '1h' }] })).stop();
-    const warnings: string[] = [];
-    const listen = ({ message }: Error): void => void warnings.push(message);
-    process.on('warning', listen);
-    onTestFinished(() => void process.off('warning', listen));
     const next = await startReady({ node, buckets: [{ name: 'carts', ttl: '2h' }, { name: 'orders' }] });
     await next.bucket('orders').set('1', 'tea');
-    expect(warnings).toEqual([expect.stringContaining('ttl is 1h, not 2h')]);
+    await next.createBucket({ name: 'carts', ttl: '2h' });
 
     const client = connect({ nodes: [`redis://${next.addresses.resp}`] });
     onTestFinished(() => client.close());

@@ -62,6 +62,7 @@ export const KNOWN_ROUTES: Readonly<Record<string, KnownRoute>> = {
   pauseMoves: ['denied'],
   postKey: ['denied', '', 'changed'],
   putBucket: ['denied'],
+  applyBucketEntry: ['denied'],
   putDefault: ['denied', `${KEY}&value=changed`],
   putKey: ['denied', '', 'changed'],
   raiseLevel: ['denied'],

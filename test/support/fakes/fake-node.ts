@@ -164,6 +164,9 @@ function createAdmin(node: FakeNode): AdminApi {
       create: async (specification) => store.create(specification),
       update: async (name, changes) => store.update(name, changes),
       drop: async (name) => store.drop(name),
+      apply: async (specification) => {
+        if (node.data.bucketByName(specification.name) === undefined) store.create(specification);
+      },
     },
     nodes: {
       async remove(id) {

@@ -39,6 +39,7 @@ export interface StartOptions {
   readonly weight?: number;
   readonly positions?: readonly number[];
   readonly buckets?: readonly BucketSpecification[];
+  readonly listedBuckets?: readonly string[];
   readonly checkpointIntervalMs?: number;
   readonly sync?: SyncMode;
   readonly mirrorDir?: string;
@@ -212,6 +213,7 @@ export class NodeWorld {
         ...(options.trustedNetwork === true ? { security: { trustedNetwork: true } } : {}),
         quorum: { ...defaults.quorum, ...options.quorum },
         buckets: options.buckets ?? [this.#keys === 'spread' ? SPREAD_BUCKET : shippedBucket],
+        listedBuckets: options.listedBuckets ?? [],
       },
       {
         env: options.isLoopback === true ? listenAt(env, `${host}:${grpc}`) : env,

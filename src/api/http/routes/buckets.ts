@@ -3,11 +3,18 @@ import { QuoinError } from '../../../base/errors.js';
 import { getKeyMapping } from '../../../base/key-mapping.js';
 import { formatDuration, formatSize, parseBucket, parseBucketChanges } from '../../../config/index.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
-import type { BucketDescription, QuorumPolicy, RetentionPolicy } from '../../../keyspace/types.js';
+import type {
+  BucketDescription,
+  BucketSpecification,
+  QuorumPolicy,
+  RetentionPolicy,
+} from '../../../keyspace/types.js';
 import { ensureBucket } from '../../../node/ensure-bucket.js';
 import { canKeepKeysTogether } from '../../../topology/names.js';
+import { checkRights } from '../../auth/access-control.js';
 import { ANY_USER } from '../../auth/requirements.js';
 import { requireBucket } from '../../operations/gateway.js';
+import { getCaller } from '../guard.js';
 import { jsonObject } from '../json.js';
 import { type HttpRoute, json, jsonResponse } from '../route.js';
 import { arraySchema, COUNT_SCHEMA, objectSchema, schemaRef, withDescription } from '../schemas.js';
@@ -87,6 +94,12 @@ export const createBucket: HttpRoute = {
   },
 };
 
+function parseNamedBucket(name: string | undefined, body: object): BucketSpecification {
+  const wanted = parseBucket({ name, ...body });
+  if (wanted.name === name) return wanted;
+  throw new QuoinError('WRONG_ARGUMENTS', `name: '${wanted.name}' differs from the name in the path`);
+}
+
 export const putBucket: HttpRoute = {
   method: 'PUT',
   path: '/v1/buckets/:name',
@@ -99,11 +112,30 @@ export const putBucket: HttpRoute = {
     201: jsonResponse('Created.', schemaRef('Bucket')),
   },
   async handle({ gateway, path, body, reply }) {
-    const wanted = parseBucket({ name: path.name, ...jsonObject(body) });
-    if (wanted.name !== path.name)
-      throw new QuoinError('WRONG_ARGUMENTS', `name: '${wanted.name}' differs from the name in the path`);
+    const wanted = parseNamedBucket(path.name, jsonObject(body));
     const { bucket, isNew } = await ensureBucket(gateway.node, wanted);
     return reply.code(isNew ? 201 : 200).send(bucketJson(bucket));
+  },
+};
+
+export const applyBucketEntry: HttpRoute = {
+  method: 'PUT',
+  path: '/v1/buckets/:name/entry',
+  needs: 'quoin.bucket|create',
+  tag: 'Buckets',
+  summary: "Apply an entry of an application's buckets, unless it has been applied before",
+  body: json(schemaRef('NewBucket')),
+  responses: { 204: { description: 'The entry has been applied, now or earlier.' } },
+  async handle({ gateway, path, body, request, reply }) {
+    const wanted = parseNamedBucket(path.name, jsonObject(body));
+    const checkUpdate = (): void =>
+      checkRights(gateway.access, getCaller(request), { right: 'quoin.bucket|update', bucket: wanted.name });
+    await gateway.node.admin.buckets.apply(wanted, checkUpdate).catch((error: unknown) => {
+      // The fault lies with the caller's configuration, not with this node's.
+      if (!(error instanceof QuoinError) || error.code !== 'CONFIG_INVALID') throw error;
+      throw new QuoinError('BUCKET_EXISTS', error.message, { remedy: error.remedy });
+    });
+    return reply.code(204).send();
   },
 };
 

@@ -6,7 +6,15 @@ import { ANYBODY } from '../../auth/requirements.js';
 import { openApiDocument } from '../openapi.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import { backUp } from './backup.js';
-import { createBucket, dropBucket, getBucket, listBuckets, putBucket, updateBucket } from './buckets.js';
+import {
+  applyBucketEntry,
+  createBucket,
+  dropBucket,
+  getBucket,
+  listBuckets,
+  putBucket,
+  updateBucket,
+} from './buckets.js';
 import { listChangedKeys } from './changed.js';
 import { admitNode, discardKeptCopy, getCluster, listNodes, removeNode, replaceNode } from './cluster.js';
 import { awaitCommand, runCommand } from './commands.js';
@@ -77,6 +85,7 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   createBucket,
   getBucket,
   putBucket,
+  applyBucketEntry,
   updateBucket,
   dropBucket,
   getCluster,

@@ -83,6 +83,7 @@ export function buildRecoveredMap(
     buckets: old.buckets.map(resize),
     nextBucketId: old.nextBucketId,
     users: old.users,
+    ...(old.applied === undefined ? {} : { applied: old.applied }),
     // On a ring, records may still be stored under former numbers of their buckets.
     ...(old.joined === undefined ? {} : { joined: old.joined }),
     ...(old.ambiguous === undefined ? {} : { ambiguous: old.ambiguous }),
