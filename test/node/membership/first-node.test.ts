@@ -4,7 +4,7 @@ import { addressOfNode } from '../../../sim/env/addresses.js';
 import { SimulatedDiskStore } from '../../../sim/env/disk-store.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { ClusterRecovery } from '../../../src/node/directory/new-cluster/recovery.js';
-import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 
 /** Migrations would take most of the time. */
 const FEW_SLOTS = 0.001;
@@ -154,4 +154,15 @@ test('after growth from one node, the first may be stopped as soon as all are re
   await world.pass(3000);
   for (const { name } of buckets)
     expect(await world.run(world.nodes.get(1)!, ['GET', 'key'], { bucket: name })).toBe(name);
+});
+
+test('after growth of a ring from one node, the first may be stopped as soon as all are ready', async () => {
+  const world = new NodeWorld('ring growth', 3);
+  const options: StartOptions = { topology: 'chord', buckets: [{ ...SPREAD_BUCKET, replication: 'quorum' }] };
+  const first = await startReady(world, 0, { ...options, ...ALONE });
+  expect(await world.run(first, ['SET', 'key', 'old'])).toBe('+OK');
+  await grow(world, { ...options, weight: 1 });
+  world.crash(0);
+  await world.pass(3000);
+  expect(await world.run(world.nodes.get(1)!, ['GET', 'key'])).toBe('old');
 });
