@@ -24,6 +24,7 @@ import { collect } from './backup.js';
 interface ExportOptions extends NodeOptions, RedisOptions {
   readonly bucket?: readonly string[];
   readonly replace?: boolean;
+  readonly overwrite?: boolean;
   readonly fieldTtls: boolean;
   readonly streamCounters: boolean;
   readonly json?: boolean;
@@ -32,6 +33,7 @@ interface ExportOptions extends NodeOptions, RedisOptions {
 const HELP = `
 Each bucket goes into the database with the same number. The password of Redis is in its URL or in QUOIN_REDIS_PASSWORD.
 Keys are read one after the other, so stop the writers first if the copy must be exact.
+An export to a server stops before it writes if the server has one of the keys with other content.
 
 Examples:
   $ quoin export dump.rdb
@@ -75,7 +77,10 @@ function runServerExport(url: RedisUrl, options: ExportOptions, io: CliIo): Prom
   return withJob(options, io, async (job) => {
     const server = await RedisServer.find(url.seed, job.quoin, job.connections);
     const buckets = await chooseBuckets(job, options.bucket ?? [], url.database);
-    await exportToServer(job, buckets, server, options.replace === true);
+    await exportToServer(job, buckets, server, {
+      replaces: options.replace === true,
+      overwrites: options.overwrite === true,
+    });
     printExport(io, server.address, buckets, options);
   });
 }
@@ -115,6 +120,7 @@ export function addExportCommand(program: Command, { io }: CliContext): void {
       'only this bucket, or NAME=DATABASE to choose its database; can be given several times',
       collect,
     )
+    .option('--overwrite', "replace the server's keys that differ from Quoin's, and delete none")
     .option('--replace', 'flush the target databases first')
     .option('--no-field-ttls', 'drop the TTLs of hash fields, which Redis has only from 7.4 on')
     .option(

@@ -7,11 +7,11 @@ import { type NodeOptions, withConnection } from '../connection.js';
 import { type CheckResult, checkFile, checkServer } from '../import/check.js';
 import { importFile, importServer, withSnapshotFile } from '../import/copy.js';
 import { Destinations } from '../import/destinations.js';
-import type { Difference } from '../import/fingerprint.js';
 import { type FollowStatus, followSource } from '../import/follow.js';
 import type { CopyResult, ImportJob } from '../import/job.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { withConnections } from '../redis/connection.js';
+import type { Difference } from '../redis/fingerprint.js';
 import { quoteKey } from '../redis/key-reader.js';
 import { createWarner } from '../redis/report.js';
 import {
@@ -30,6 +30,7 @@ interface ImportOptions extends NodeOptions, RedisOptions {
   readonly follow?: boolean;
   readonly check?: boolean;
   readonly replace?: boolean;
+  readonly overwrite?: boolean;
   readonly scan?: boolean;
   readonly skipUnsupported?: boolean;
   readonly json?: boolean;
@@ -47,8 +48,8 @@ const DIFFERENCES: Readonly<Record<Difference, string>> = {
 const HELP = `
 Each database goes into the bucket with the same number; a URL that ends in /3 selects one database.
 The password of Redis is in its URL or in QUOIN_REDIS_PASSWORD. One node of a Redis Cluster is enough.
-Keys of the same name are replaced. When an import was interrupted, run it again.
-Without --replace, a repeated import and --follow stop instead of undoing the writes of another client.
+An import stops at a key that differs from the source's, unless it has written that key itself.
+When an import was interrupted, run it again.
 
 Examples:
   $ quoin import dump.rdb
@@ -171,6 +172,7 @@ export function addImportCommand(program: Command, context: CliContext): void {
     .option('--follow', 'keep applying the writes of the server; Ctrl-C catches up and ends')
     .option('--check', 'compare both sides instead, or after --follow; exit 1 if they differ')
     .option('--bucket <database=name>', 'another bucket for a database; can be given several times', collect)
+    .option('--overwrite', "replace the keys that differ from the source's, and delete none")
     .option('--replace', 'flush the target buckets first')
     .option('--skip-unsupported', 'leave out the keys that Quoin cannot take, instead of stopping')
     .option('--scan', 'copy by SCAN and DUMP, without asking the server for a snapshot')
@@ -183,8 +185,9 @@ export function addImportCommand(program: Command, context: CliContext): void {
           'USAGE',
           '--follow and --scan need a server, such as redis://127.0.0.1:6379, and not a file',
         );
-      if (options.check === true && options.follow !== true && options.replace === true)
-        throw new QuoinError('USAGE', '--check writes nothing, so it cannot be combined with --replace');
+      for (const option of ['replace', 'overwrite'] as const)
+        if (options.check === true && options.follow !== true && options[option] === true)
+          throw new QuoinError('USAGE', `--check writes nothing, so it cannot be combined with --${option}`);
       const isEqual = await withConnections(options.timeout, async (connections) => {
         const quoin = await findQuoin(options, io, connections);
         const job: ImportJob = {
@@ -194,6 +197,7 @@ export function addImportCommand(program: Command, context: CliContext): void {
           destinations: new Destinations(quoin, options.bucket ?? [], url?.database),
           isQuiet: options.json === true,
           replaces: options.replace === true,
+          overwrites: options.overwrite === true,
           follows: options.follow === true,
           scans: options.scan === true,
           skipsUnsupported: options.skipUnsupported === true,

@@ -1,7 +1,9 @@
 /**
  * Exports to a running server.
  *
- * Invariant: the server is changed only after all keys have been read into a temporary file, and every master has passed the checks.
+ * Invariants:
+ * - The server is changed only after all keys have been read into a temporary file, and every master has passed the checks.
+ * - Without `--overwrite` or `--replace`, no key that the server has at that time gets other content.
  */
 import { QuoinError } from '../../base/errors.js';
 import { RespError } from '../../client/transport/resp-reader.js';
@@ -12,7 +14,8 @@ import { RdbFileWriter } from '../rdb/file-writer.js';
 import { RandomAccessFile } from '../rdb/random-access-file.js';
 import { DUMP_FOOTER_BYTES, listChunks, readDumpValue } from '../rdb/values.js';
 import { ANY_DATABASE, asArray, type Connection, findInfoField } from '../redis/connection.js';
-import { quoteKey } from '../redis/key-reader.js';
+import { compareFile } from '../redis/file-comparison.js';
+import { KeyReader, quoteKey } from '../redis/key-reader.js';
 import { KeyWriter } from '../redis/key-writer.js';
 import { parseBuckets, type RedisServer } from '../redis/servers.js';
 import { checkCapacity, checkRetention, checkWritable, KeySummary } from '../redis/target-checks.js';
@@ -28,6 +31,15 @@ interface TargetMaster {
   readonly summaries: Map<number, KeySummary>;
   /** The databases to flush. */
   readonly flushed: number[];
+  /** The databases whose keys must not differ from the exported ones. */
+  readonly compared: number[];
+}
+
+interface ServerExportOptions {
+  /** Whether the databases are emptied first. */
+  readonly replaces: boolean;
+  /** Whether keys with other content are replaced. */
+  readonly overwrites: boolean;
 }
 
 async function readInfo({ connection }: TargetMaster): Promise<string> {
@@ -60,11 +72,11 @@ class ServerExport {
     this.#spool = spool;
     this.#masters = server
       .connect(job.connections)
-      .map((connection) => ({ connection, summaries: new Map(), flushed: [] }));
+      .map((connection) => ({ connection, summaries: new Map(), flushed: [], compared: [] }));
   }
 
-  async run(buckets: readonly ExportedBucket[], replaces: boolean): Promise<void> {
-    for (const bucket of buckets) await this.#planDatabase(bucket, replaces);
+  async run(buckets: readonly ExportedBucket[], options: ServerExportOptions): Promise<void> {
+    for (const bucket of buckets) await this.#planDatabase(bucket, options);
     if (!(await this.#hasCommand('XLEN')))
       throw new QuoinError(
         'NOT_SUPPORTED',
@@ -76,6 +88,8 @@ class ServerExport {
     const isBeforeRedis7 = !(await this.#hasCommand('PEXPIRETIME'));
     await this.#readKeys(buckets, isBeforeRedis7);
     for (const master of this.#masters) await this.#check(master);
+    for (const master of this.#masters)
+      for (const database of master.compared) await this.#checkEqual(master, database);
 
     for (const { connection, flushed } of this.#masters)
       for (const database of flushed) await connection.call(String(database), 'FLUSHDB');
@@ -116,13 +130,17 @@ class ServerExport {
     return infos.reduce((sum, info) => sum + Number(findInfoField(info, 'evicted_keys') ?? 0), 0);
   }
 
-  async #planDatabase({ name, database, isImplied }: ExportedBucket, replaces: boolean): Promise<void> {
+  async #planDatabase(
+    { name, database, isImplied }: ExportedBucket,
+    { replaces, overwrites }: ServerExportOptions,
+  ): Promise<void> {
     let keys = 0;
-    for (const { connection, flushed } of this.#masters)
+    for (const { connection, flushed, compared } of this.#masters)
       try {
         const count = Number(await connection.call(String(database), 'DBSIZE'));
         keys += count;
         if (replaces && (count > 0 || !isImplied)) flushed.push(database);
+        if (!replaces && !overwrites && count > 0) compared.push(database);
       } catch (error) {
         if (!(error instanceof QuoinError)) throw error;
         const isMissing = /DB index|SELECT is not allowed/.test(error.message);
@@ -213,6 +231,33 @@ class ServerExport {
     );
   }
 
+  /** Redis has no versions, so a key of an earlier export cannot be told from one that an application has written. */
+  async #checkEqual(master: TargetMaster, database: number): Promise<void> {
+    const { connection, summaries } = master;
+    if (!summaries.has(database)) return;
+    const differing = compareFile(new RdbFileReader(this.#spool, SPOOL_NAME), {
+      database,
+      includes: ({ key }) => this.#masters[this.#server.findMaster(key)] === master,
+      server: new KeyReader(connection),
+      selected: String(database),
+    });
+    try {
+      for await (const { key, difference } of differing)
+        if (difference !== 'missing')
+          throw new QuoinError(
+            'BUCKET_NOT_EMPTY',
+            `database ${database} of ${connection.address} has keys that differ from Quoin's, such as ${quoteKey(key)}; nothing was written`,
+            { remedy: 'Replace such keys with --overwrite, or empty the database first with --replace.' },
+          );
+    } catch (error) {
+      if (!(error instanceof QuoinError) || error.code !== 'NOT_PERMITTED') throw error;
+      throw new QuoinError(error.code, `${error.message}; nothing was written`, {
+        cause: error,
+        remedy: 'Give the user +@read, or replace keys of the same name unseen with --overwrite.',
+      });
+    }
+  }
+
   async #writeKeys(isBeforeRedis7: boolean): Promise<void> {
     const writers = this.#masters.map(
       ({ connection }) => new KeyWriter(connection, { restoresStrings: isBeforeRedis7 }),
@@ -237,8 +282,8 @@ export async function exportToServer(
   job: ExportJob,
   buckets: readonly ExportedBucket[],
   server: RedisServer,
-  replaces: boolean,
+  options: ServerExportOptions,
 ): Promise<void> {
   const spool = RandomAccessFile.createTemporary();
-  await new ServerExport(job, server, spool).run(buckets, replaces).finally(() => spool.close());
+  await new ServerExport(job, server, spool).run(buckets, options).finally(() => spool.close());
 }

@@ -3,11 +3,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasExpired } from '../backup/collections.js';
 import { TransferProgress } from '../backup/progress.js';
+import { type Fingerprint, findDifference, takeFingerprint } from '../redis/fingerprint.js';
 import { KeyReader } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
 import { compareKeys, type DifferingKey, LiveComparison } from './comparison.js';
 import { type Destination, ignoreMissingBucket } from './destinations.js';
-import { type Fingerprint, findDifference, takeFingerprint } from './fingerprint.js';
 import type { ImportJob } from './job.js';
 import { KeyFilter } from './key-filter.js';
 import { type Snapshot, SnapshotCopy, visitKeys } from './snapshot-copy.js';

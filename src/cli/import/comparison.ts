@@ -1,10 +1,11 @@
 /** Compares a running source with Quoin, key by key. */
 import { LIMITS } from '../../base/limits.js';
 import { EMPTY } from '../../keyspace/arguments.js';
-import { decodeKey, KeyReader } from '../redis/key-reader.js';
+import { readFingerprints } from '../redis/file-comparison.js';
+import { type Difference, type Fingerprint, findDifference } from '../redis/fingerprint.js';
+import { KeyReader } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
 import type { Destination } from './destinations.js';
-import { type Difference, type Fingerprint, findDifference, takeFingerprint } from './fingerprint.js';
 import type { ImportJob } from './job.js';
 import { listSourceDatabases } from './source-databases.js';
 
@@ -38,18 +39,6 @@ async function* findExtraKeys(
     }
 }
 
-async function takeFingerprints(
-  reader: KeyReader,
-  database: string,
-  keys: readonly Buffer[],
-  nowMs: number,
-): Promise<(Fingerprint | undefined)[]> {
-  const fingerprints: (Fingerprint | undefined)[] = [];
-  for await (const dumped of reader.read(database, keys))
-    fingerprints.push(takeFingerprint(decodeKey(dumped), nowMs));
-  return fingerprints;
-}
-
 export interface ExpectedKeys {
   readonly database: number;
   readonly keys: readonly Buffer[];
@@ -67,7 +56,7 @@ export async function compareKeys(
 ): Promise<DifferingKey[]> {
   const readable = keys.map((key) => (key.length > LIMITS.maxKeyBytes ? EMPTY : key));
   const copies =
-    destination === undefined ? [] : await takeFingerprints(quoin, destination.name, readable, nowMs);
+    destination === undefined ? [] : await readFingerprints(quoin, destination.name, readable, nowMs);
   return keys.flatMap((key, at) => {
     const expected = fingerprints[at];
     const copy = readable[at] === key ? copies[at] : undefined;
@@ -127,7 +116,7 @@ export class LiveComparison {
     for (const [index, master] of this.masters.entries()) {
       const keys = anyKeys.filter((key) => this.#source.findMaster(key) === index);
       const nowMs = Date.now();
-      const fingerprints = await takeFingerprints(master, String(database), keys, nowMs);
+      const fingerprints = await readFingerprints(master, String(database), keys, nowMs);
       differing.push(await compareKeys(this.#quoin, destination, { database, keys, fingerprints, nowMs }));
     }
     return differing.flat();

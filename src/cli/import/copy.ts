@@ -1,4 +1,4 @@
-/** An import that copies the source once. It replaces keys of the same name, and removes others only with `--replace`. */
+/** An import that copies the source once. It removes keys only with `--replace`. */
 
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';

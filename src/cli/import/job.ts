@@ -6,7 +6,7 @@ import type { KeyWriter } from '../redis/key-writer.js';
 import type { SkipPolicy } from '../redis/report.js';
 import type { QuoinCluster } from '../redis/servers.js';
 import type { KeySummary } from '../redis/target-checks.js';
-import type { Destinations } from './destinations.js';
+import type { Destination, Destinations } from './destinations.js';
 import type { ExpiringKeys } from './expiring-keys.js';
 
 export interface ImportJob extends SkipPolicy {
@@ -18,6 +18,8 @@ export interface ImportJob extends SkipPolicy {
   readonly isQuiet: boolean;
   /** Whether the buckets are emptied first. */
   readonly replaces: boolean;
+  /** Whether the first full copy replaces the keys of other clients that differ from the source's. */
+  readonly overwrites: boolean;
   /** Whether the buckets are kept equal to the source. */
   readonly follows: boolean;
   /** Whether to copy by SCAN and DUMP without trying PSYNC. */
@@ -48,5 +50,11 @@ export interface PreparedCopy {
   readonly isSnapshot: boolean;
   /** Reads the names of a database's keys again, page by page. */
   listKeys(database: number): AsyncIterable<readonly Buffer[]>;
+  /** Returns one of the included keys that writing a snapshot would change. Other copies are compared with their server. */
+  findChangedKey?(
+    database: number,
+    destination: Destination,
+    includes: (key: Buffer) => boolean,
+  ): Promise<Buffer | undefined>;
   write(writer: KeyWriter, expiring?: ExpiringKeys): Promise<CopyResult>;
 }

@@ -6,6 +6,8 @@ import { TransferProgress } from '../backup/progress.js';
 import type { RdbInput } from '../rdb/cursor.js';
 import { RdbFileReader } from '../rdb/file-reader.js';
 import type { RdbKey } from '../rdb/values.js';
+import { type ComparedDatabase, compareFile } from '../redis/file-comparison.js';
+import { KeyReader } from '../redis/key-reader.js';
 import type { KeyWriter } from '../redis/key-writer.js';
 import { UnsupportedKeys } from '../redis/report.js';
 import { KeySummary } from '../redis/target-checks.js';
@@ -128,6 +130,22 @@ export class SnapshotCopy implements PreparedCopy {
 
   async *listKeys(database: number): AsyncGenerator<Buffer[], void, undefined> {
     for (const { input, name } of this.#snapshots) yield* new RdbFileReader(input, name).listNames(database);
+  }
+
+  async findChangedKey(
+    database: number,
+    destination: Destination,
+    includes: (key: Buffer) => boolean,
+  ): Promise<Buffer | undefined> {
+    const compared: ComparedDatabase = {
+      database,
+      includes: (key) => includes(key.key) && !this.#isRejected(key, database, destination),
+      server: new KeyReader(this.#job.connections.open(this.#job.quoin)),
+      selected: destination.name,
+    };
+    for (const { input, name } of this.#snapshots)
+      for await (const { key } of compareFile(new RdbFileReader(input, name), compared)) return key;
+    return undefined;
   }
 
   async write(writer: KeyWriter, expiring?: ExpiringKeys): Promise<CopyResult> {

@@ -4,7 +4,8 @@
  *
  * Invariants:
  * - A key is recorded as pending before a write to it is sent, so a run that is killed leaves no unrecorded keys.
- * - An import that follows checks the versions before each batch, and stops instead of changing a foreign key.
+ * - The versions are checked before each batch, and the import stops instead of changing a foreign key. Only a single copy with
+ *   `--overwrite` is not checked.
  */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
@@ -16,6 +17,8 @@ import { type Connection, isTransient } from '../redis/connection.js';
 import { KeyReader, quoteKey } from '../redis/key-reader.js';
 import { isStagingKey } from '../redis/staging-keys.js';
 import type { Destination } from './destinations.js';
+import type { ImportJob } from './job.js';
+import { KeyFilter } from './key-filter.js';
 import type { MasterPosition } from './source-history.js';
 import type { RecordEntry, WriteRecord, WrittenKey } from './write-record.js';
 
@@ -51,17 +54,19 @@ export class TargetBucket {
   readonly database: number;
   readonly destination: Destination;
   readonly record: WriteRecord;
-  readonly #follows: boolean;
+  readonly #job: Pick<ImportJob, 'follows' | 'overwrites'>;
+  /** Foreign keys that a single copy may write, each with its version as the namespace. */
+  #accepted: KeyFilter | undefined;
   /** The keys whose last write has an unknown outcome. They are written again at once, and have any version until then. */
   readonly #unconfirmed = new Set<string>();
   #generation = 0;
   #positions: readonly MasterPosition[] = [];
 
-  constructor(database: number, destination: Destination, record: WriteRecord, follows: boolean) {
+  constructor(database: number, destination: Destination, record: WriteRecord, job: ImportJob) {
     this.database = database;
     this.destination = destination;
     this.record = record;
-    this.#follows = follows;
+    this.#job = job;
   }
 
   /** Begins a full copy. `positions` advance with the source, and are recorded with each write. */
@@ -70,7 +75,9 @@ export class TargetBucket {
     this.#generation = await this.record.takeOver(positions, forgetsKeys);
   }
 
-  toForeignError(key: Buffer, outcome: string): QuoinError {
+  /** `isExtra` says that the source lacks the key, so that `--overwrite` would not help. */
+  toForeignError(key: Buffer, outcome: string, isExtra = false): QuoinError {
+    const overwrite = isExtra ? '' : "replace such keys by the source's with --overwrite, ";
     const origin =
       this.record.header === undefined
         ? 'differ from the source and that this import has no record of'
@@ -79,7 +86,7 @@ export class TargetBucket {
       'BUCKET_NOT_EMPTY',
       `the bucket ${this.destination.name} has keys that ${origin}, such as ${quoteKey(key)}; ${outcome}`,
       {
-        remedy: `If the application has moved to Quoin, do not import again. Otherwise discard the bucket's keys with --replace, or name another bucket with --bucket ${this.database}=NAME.`,
+        remedy: `If the application has moved to Quoin, do not import again. Otherwise ${overwrite}discard all keys of the bucket with --replace, or name another bucket with --bucket ${this.database}=NAME.`,
       },
     );
   }
@@ -104,6 +111,13 @@ export class TargetBucket {
     this.#confirm(batch, replies, this.#generation - 1);
   }
 
+  /** Lets a single copy write these foreign keys while they have their current versions. The caller then compares their values. */
+  async accept(connection: Connection, keys: readonly Buffer[], expectedCount: number): Promise<void> {
+    const versions = await this.#readVersions(connection, keys);
+    this.#accepted ??= KeyFilter.forKeys(expectedCount);
+    for (const [at, key] of keys.entries()) this.#accepted.add(key, versions[at]);
+  }
+
   /** Sends `commands`, which contain `writes`, and returns their replies. Only idempotent ones may use `retry`. */
   async write(
     connection: Connection,
@@ -113,13 +127,14 @@ export class TargetBucket {
   ): Promise<RespValue[]> {
     invariant(this.#generation > 0, 'a bucket is written only after it has passed the checks');
     const batch = this.#listKeys(writes);
-    const [foreign] = this.#follows
-      ? await this.#findForeign(
-          connection,
-          batch.map(({ key }) => key),
-        )
-      : [];
-    if (foreign !== undefined) throw this.toForeignError(foreign, 'the source is no longer followed');
+    const { follows, overwrites } = this.#job;
+    const keys = batch.map(({ key }) => key);
+    const [foreign] = follows || !overwrites ? await this.#findForeign(connection, keys, this.#accepted) : [];
+    if (foreign !== undefined)
+      throw this.toForeignError(
+        foreign,
+        follows ? 'the source is no longer followed' : 'the import is incomplete',
+      );
     const version = highestVersionAt(Date.now(), CLOCK_TOLERANCE_MS);
     const generation = this.#generation;
     this.record.update(
@@ -151,10 +166,7 @@ export class TargetBucket {
 
   /** Deletes the import's own keys: all of them, those that the current full copy has not written, or its staging keys. */
   async removeKeys(connection: Connection, which: 'all' | 'outdated' | 'staging'): Promise<void> {
-    invariant(
-      this.#follows || which === 'staging',
-      'only an import that checks versions deletes copied keys',
-    );
+    invariant(this.#job.follows || which === 'staging', 'only an import that follows deletes copied keys');
     for (const page of this.record.list()) {
       const writes = page
         .filter(([key]) => which !== 'staging' || isStagingKey(key))
@@ -226,14 +238,22 @@ export class TargetBucket {
     return replies;
   }
 
-  async #findForeign(connection: Connection, keys: readonly Buffer[]): Promise<Buffer[]> {
-    const versions = await this.#read(
-      connection,
-      keys.map((key) => this.#buildVersionRead(key)),
-    );
+  async #readVersions(connection: Connection, keys: readonly Buffer[]): Promise<number[]> {
+    const reads = keys.map((key) => this.#buildVersionRead(key));
+    return (await this.#read(connection, reads)).map(Number);
+  }
+
+  async #findForeign(
+    connection: Connection,
+    keys: readonly Buffer[],
+    accepted?: KeyFilter,
+  ): Promise<Buffer[]> {
+    const versions = await this.#readVersions(connection, keys);
     return keys.filter(
       (key, at) =>
-        !isUnchanged(this.record.find(key), Number(versions[at])) && !this.#unconfirmed.has(toId(key)),
+        !isUnchanged(this.record.find(key), versions[at]!) &&
+        !this.#unconfirmed.has(toId(key)) &&
+        accepted?.has(key, versions[at]) !== true,
     );
   }
 }

@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - No bucket is changed before all of them have passed the checks.
- * - Only `--replace` removes the keys of other clients, and only at the start of a run.
+ * - Only `--replace` removes the keys of other clients, and only `--overwrite` changes them. Both count only at the start of a run.
  * - A copy is not overwritten from a source that may have lost some of its writes.
  */
 import { asError, invariant, QuoinError } from '../../base/errors.js';
@@ -13,7 +13,7 @@ import { KeyReader, quoteKey } from '../redis/key-reader.js';
 import { KeyWriter } from '../redis/key-writer.js';
 import { isStagingKey } from '../redis/staging-keys.js';
 import { checkCapacity, checkRetention, checkWritable, type KeySummary } from '../redis/target-checks.js';
-import { LiveComparison } from './comparison.js';
+import { type DifferingKey, LiveComparison } from './comparison.js';
 import { type Destination, ignoreMissingBucket } from './destinations.js';
 import type { ExpiringKeys } from './expiring-keys.js';
 import type { CopyResult, ImportJob, PreparedCopy } from './job.js';
@@ -191,7 +191,7 @@ export class ImportTargets {
       database,
       destination,
       WriteRecord.open(job, this.#toRecordId(database)),
-      job.follows,
+      job,
     );
     this.#opened.set(database, bucket);
     return bucket;
@@ -199,7 +199,7 @@ export class ImportTargets {
 
   async #check(bucket: TargetBucket): Promise<Preparation> {
     const { job, copy, connection } = this.#round;
-    const { database, destination, record } = bucket;
+    const { database, destination } = bucket;
     const summary = copy.databases.get(database);
     const flushes = job.replaces && this.#isFirstCopy;
     checkBucketSettings(job, destination, summary);
@@ -211,19 +211,42 @@ export class ImportTargets {
     if (flushes) return 'flush';
     const count = Number(await connection.call(destination.name, 'DBSIZE'));
     if (count === 0 && !this.claimed.has(database)) return 'start';
-    let hasForeignKeys = false;
-    // A first import that does not follow is a request to merge the source into the bucket.
-    if (job.follows || record.header !== undefined)
+    if (job.follows) {
+      let hasForeignKeys = false;
       for await (const keys of bucket.listForeignKeys(connection)) {
         hasForeignKeys ||= keys.length > 0;
         await this.#checkForeignKeys(bucket, keys);
       }
-    await this.#checkSourceLoss(bucket);
-    if (job.follows) return hasForeignKeys ? 'acquire' : 'continue';
+      await this.#checkSourceLoss(bucket);
+      return hasForeignKeys ? 'acquire' : 'continue';
+    }
+    if (!job.overwrites) {
+      await this.#checkMerge(bucket, count);
+      await this.#checkSourceLoss(bucket);
+    }
     job.warn(
-      `the bucket ${destination.name} already has ${formatKeyCount(count)}; keys of the same name are replaced, and keys that the source lacks stay, unless you add --replace`,
+      `the bucket ${destination.name} already has ${formatKeyCount(count)}; keys that the source lacks stay, unless you add --replace`,
     );
     return 'continue';
+  }
+
+  /** A single copy leaves other keys alone, so only the foreign keys that the source has too must be equal. */
+  async #checkMerge(bucket: TargetBucket, keyCount: number): Promise<void> {
+    const { copy, connection } = this.#round;
+    const names = await this.#readNames(bucket.database);
+    const shared = KeyFilter.forKeys(keyCount);
+    let hasSharedKeys = false;
+    for await (const page of bucket.listForeignKeys(connection)) {
+      const keys = page.filter((key) => names.has(key));
+      if (keys.length === 0) continue;
+      hasSharedKeys = true;
+      await bucket.accept(connection, keys, keyCount);
+      if (copy.findChangedKey === undefined) await this.#checkForeignKeys(bucket, keys);
+      else for (const key of keys) shared.add(key);
+    }
+    if (!hasSharedKeys) return;
+    const key = await copy.findChangedKey?.(bucket.database, bucket.destination, (name) => shared.has(name));
+    if (key !== undefined) throw bucket.toForeignError(key, NOTHING_WRITTEN);
   }
 
   async #prepare(bucket: TargetBucket, preparation: Preparation): Promise<void> {
@@ -240,8 +263,9 @@ export class ImportTargets {
   }
 
   async #checkForeignKeys(bucket: TargetBucket, keys: readonly Buffer[]): Promise<void> {
-    const key = await this.#findAffectedKey(bucket.database, keys);
-    if (key !== undefined) throw bucket.toForeignError(key, NOTHING_WRITTEN);
+    const affected = await this.#findAffectedKey(bucket.database, keys);
+    if (affected !== undefined)
+      throw bucket.toForeignError(affected.key, NOTHING_WRITTEN, affected.difference === 'extra');
   }
 
   /** A source that cannot prove that it has all earlier writes is accepted only if the copy loses nothing by it. */
@@ -254,7 +278,7 @@ export class ImportTargets {
     for await (const page of new KeyReader(connection).scan(destination.name)) {
       const keys = page.filter((key) => mayBeStale(key) && !isStagingKey(key));
       const missing = job.follows ? keys.find((key) => !names.has(key)) : undefined;
-      const key = missing ?? (await this.#findAffectedKey(database, keys));
+      const key = missing ?? (await this.#findAffectedKey(database, keys))?.key;
       if (key === undefined) continue;
       const finding = isEmpty
         ? 'is empty'
@@ -270,13 +294,19 @@ export class ImportTargets {
     }
   }
 
-  /** Returns one of these keys that the import would change. */
-  async #findAffectedKey(database: number, keys: readonly Buffer[]): Promise<Buffer | undefined> {
+  /** Returns one of these keys that the import would delete, or change without `--overwrite`. */
+  async #findAffectedKey(database: number, keys: readonly Buffer[]): Promise<DifferingKey | undefined> {
     if (keys.length === 0) return undefined;
     const { job, comparison } = this.#round;
+    invariant(comparison !== undefined, 'a file is compared as a whole');
     const names = job.follows ? undefined : await this.#readNames(database);
     const written = keys.filter((key) => !isStagingKey(key) && (names?.has(key) ?? true));
-    return comparison === undefined ? written[0] : (await comparison.compare(database, written))[0]?.key;
+    const overwrites = job.overwrites && this.#isFirstCopy;
+    // A single copy deletes nothing, but its snapshot may have a key that the source has lost since.
+    const keepsExtraKeys = !job.follows && !this.#round.copy.isSnapshot;
+    return (await comparison.compare(database, written)).find(({ difference }) =>
+      difference === 'extra' ? !keepsExtraKeys : !overwrites,
+    );
   }
 
   async #readNames(database: number): Promise<KeyFilter> {

@@ -52,16 +52,75 @@ describe('the writes of another client', () => {
     },
   );
 
-  test('are replaced by the first import of a file, and not by the second', async () => {
-    await call(redis.client, 'SET a file');
-    const file = await saveSnapshot();
+  const SOURCES = ['a file', 'PSYNC', 'SCAN'];
+  const nameSource = async (way: string): Promise<string[]> =>
+    way === 'a file' ? [await saveSnapshot()] : [source, ...WAYS.find((one) => one.way === way)!.flags];
+
+  test.each(SOURCES)(
+    'stop a first import by %s, and --overwrite replaces them and deletes none',
+    async (way) => {
+      await callAll(redis.client, 'MSET balance 100 new 1', 'RPUSH equal a b');
+      await callAll(client, 'MSET balance 250 own 1', 'RPUSH equal a b');
+      const words = ['import', ...(await nameSource(way))];
+      const outcome = await command(...words);
+      expectError(outcome, 'BUCKET_NOT_EMPTY', '"balance"');
+      expect(outcome.err).toContain('--overwrite');
+      expect(await call(client, 'MGET balance new own')).toEqual(['250', null, '1']);
+
+      await succeed(...words, '--overwrite');
+      expect(await call(client, 'MGET balance new own')).toEqual(['100', '1', '1']);
+      await call(client, 'SET balance 300');
+      expectError(await command(...words), 'BUCKET_NOT_EMPTY', FOREIGN);
+    },
+  );
+
+  test.each(SOURCES)("do not stop a first import by %s if they are equal to the source's", async (way) => {
+    const members = Array.from({ length: 3000 }, (_, index) => index).join(' ');
+    for (const server of [redis.client, client])
+      await callAll(server, 'SET text 1 EX 1000', 'HSET hash field 1', `SADD large ${members}`);
+    await call(redis.client, 'SET new 1');
+    await succeed('import', ...(await nameSource(way)));
+    expect(await call(client, 'DBSIZE')).toBe(4);
+  });
+
+  test('stop a single import that has begun, before it reaches their key', async () => {
+    await callAll(redis.client, 'DEBUG POPULATE 20000', 'SELECT 7', 'SET balance 100', 'SELECT 0');
+    const running = command('import', await saveSnapshot());
+    await until('the first keys', async () => (await call(client, 'DBSIZE')) !== 0);
+    await callAll(client, 'SELECT 7', 'SET balance 250');
+    expectError(await running, 'BUCKET_NOT_EMPTY', 'the import is incomplete');
+    expect(await call(client, 'GET balance')).toBe('250');
+    await call(client, 'SELECT 0');
+  });
+
+  test('are replaced by --follow with --overwrite only at its start, and are never deleted', async () => {
+    await call(redis.client, 'SET a 1');
+    await call(client, 'MSET a own extra own');
+    await new Following(source, '--overwrite').expectFailure('BUCKET_NOT_EMPTY', '"extra"', 0);
+    await call(client, 'DEL extra');
+    const following = await new Following(source, '--overwrite').copied();
+    expect(await call(client, 'GET a')).toBe('1');
     await call(client, 'SET a own');
-    await succeed('import', file);
-    await expectSameContents();
-    await call(client, 'SET a own');
-    expectError(await command('import', file), 'BUCKET_NOT_EMPTY', FOREIGN);
+    await call(redis.client, 'SET a 2');
+    await following.expectFailure('BUCKET_NOT_EMPTY', FOREIGN);
     expect(await call(client, 'GET a')).toBe('own');
   });
+
+  test.each(['SET balance 250', 'SET balance 100 EX 1000', 'RPUSH balance 100'])(
+    'stop an export to their server, and --overwrite replaces them and deletes none: %s',
+    async (write) => {
+      await call(client, 'MSET balance 100 new 1');
+      await callAll(redis.client, write, 'SET own 1');
+      const outcome = await command('export', source);
+      expectError(outcome, 'BUCKET_NOT_EMPTY', '"balance"');
+      expect(outcome.err).toContain('--overwrite');
+      expect(await call(redis.client, 'EXISTS new')).toBe(0);
+
+      await succeed('export', source, '--overwrite');
+      expect(await call(redis.client, 'MGET balance new own')).toEqual(['100', '1', '1']);
+      await succeed('export', source);
+    },
+  );
 
   test.each(['DEL a', 'FLUSHALL', 'restart', 'stop'])(
     'stop an import that was left running with --replace, at %s',

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { DumpedStream } from '../../types/dump/stream-dump.js';
 import type { DumpedValue } from '../../types/dump/value-codec.js';
 import { listChunks, type RdbKey } from '../rdb/values.js';
-import { MAX_EXPIRY_MS } from '../redis/key-writer.js';
+import { MAX_EXPIRY_MS } from './key-writer.js';
 
 /** Expiry times shift a little when they are converted between clocks, or computed from PTTL. */
 const EXPIRY_TOLERANCE_MS = 2000;
