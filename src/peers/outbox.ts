@@ -140,6 +140,8 @@ export class PeerOutbox {
 
   /** Starts a message; write its body to the returned writer, then call `end`. */
   begin(kind: MessageKind, group: number): ByteWriter {
+    // A peer rejects a request of an outdated epoch, and one that was written under the new map would not be repeated.
+    if (this.#currentHeader() !== this.#writtenHeader) this.#closeFrame();
     if (this.#frame.lengthBytes === 0) {
       this.#writeHeader(this.#frame);
       this.#headerBytes = this.#frame.lengthBytes;

@@ -15,8 +15,8 @@ interface Received {
 
 const HEADER = { clusterTag: 1, from: 'n1', boot: '0123456789abcdef', incarnation: 'i', epoch: 1 };
 
-function connected(): { outbox: PeerOutbox; link: ManualLink } {
-  const outbox = new PeerOutbox(() => HEADER);
+function connected(getHeader = () => HEADER): { outbox: PeerOutbox; link: ManualLink } {
+  const outbox = new PeerOutbox(getHeader);
   const link = new ManualLink('peer', {
     onFrame: () => {},
     onDrain: () => outbox.onDrain(),
@@ -57,6 +57,23 @@ const text = (letter: string, sizeBytes: number): Buffer => Buffer.alloc(sizeByt
 const LARGE = LIMITS.maxFrameBytes * 3 + 17;
 
 describe('an outbox', () => {
+  test('sends each message with the epoch at which it was written, also within one loop iteration', () => {
+    let header = HEADER;
+    const { outbox, link } = connected(() => header);
+    write(outbox, MESSAGE.swim, 0, text('a', 1));
+    header = { ...HEADER, epoch: 2 };
+    write(outbox, MESSAGE.query, 1, text('b', 1));
+    outbox.flush();
+    const frames = link.sent.map((frame) => [
+      decodeFrameHeader(new ByteReader(frame)).epoch,
+      receive([frame]),
+    ]);
+    expect(frames).toMatchObject([
+      [1, [{ body: 'a' }]],
+      [2, [{ body: 'b' }]],
+    ]);
+  });
+
   test('sends all messages of a loop iteration in one frame, in order', () => {
     const { outbox, link } = connected();
     write(outbox, MESSAGE.raft, 1, text('a', 3));
