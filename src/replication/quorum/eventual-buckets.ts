@@ -12,14 +12,13 @@
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
-import { computeSlot, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import { computeSlot, KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import { TimeBudget } from '../../base/time-budget.js';
 import { hasWideOrdinals } from '../../cluster/cluster-size.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { type ClusterMap, getGroupSize, getOrdinals } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
 import { awaitedNodes } from '../../cluster/replica-changes.js';
-import type { CommandDefinition } from '../../commands/definition.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
 import { LOST_NOTES_NOTE } from '../../engine/repair/note-loss.js';
@@ -57,7 +56,7 @@ import { PipelineBrake } from './pipeline-brake.js';
 import { PurgeGate } from './purge-gate.js';
 import { QuorumReplica } from './quorum-replica.js';
 import { QuorumRoute } from './quorum-route.js';
-import { RemoteQueries } from './remote-queries.js';
+import { type RegionRead, RemoteQueries } from './remote-queries.js';
 import { ReplicaSets } from './replica-sets.js';
 import { ReplicaTransition } from './replica-transition.js';
 import type { QuorumConfiguration } from './settings.js';
@@ -189,11 +188,11 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       peers,
       timeoutMs: options.settings.timeoutMs,
       scheduleFlush: () => driver.schedule(),
-      serve: (region, bucketId, definition, args, from) => {
+      serve: (region, read, from) => {
         if (this.isFilling) return BEING_FILLED;
         // The sender's map may have the flush, which its client may have seen succeed.
-        if (this.getUnstoredFlush(bucketId) > 0 && this.#getNewerEpoch(from) > 0) return NOT_HELD_HERE;
-        return this.#isBehind(from) ? NOT_HELD_HERE : this.serve(region, bucketId, definition, args);
+        if (this.getUnstoredFlush(read.bucketId) > 0 && this.#getNewerEpoch(from) > 0) return NOT_HELD_HERE;
+        return this.#isBehind(from) ? NOT_HELD_HERE : this.serve(region, read);
       },
     });
   }
@@ -756,23 +755,32 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     else route.submitTranslated(request);
   }
 
-  /** Calls `retry` when a newer map is in use, or `giveUp` after the timeout. Returns false when no newer map is expected. */
-  postpone(retry: () => void, giveUp: () => void): boolean {
+  /**
+   * Calls `retry` when a newer map is in use, or `giveUp` after the timeout. Returns false when no newer map is expected.
+   * On a ring, a rejection by a replica also announces one: it may know other changes under the same epoch.
+   */
+  postpone(retry: () => void, giveUp: () => void, isRejected = false): boolean {
     const { env, settings, known } = this.#options;
     const expectsMap =
-      known.blocked === undefined && (known.latestEpoch > known.epoch || this.#knowsOfNewerMap());
+      known.blocked === undefined &&
+      (known.latestEpoch > known.epoch ||
+        this.#knowsOfNewerMap() ||
+        (isRejected && this.#map?.history !== undefined));
     if (!expectsMap || this.#postponed.length >= LIMITS.maxInflightRequestsPerGroup) return false;
     this.#postponed.push({ retry, giveUp, deadlineMs: env.clock.monotonicMs() + settings.timeoutMs });
     return true;
   }
 
   /** Executes a read over many keys on this node's records of one part of a group. */
-  serve(region: number, bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): Reply {
+  serve(region: number, { bucketId, definition, args, slotsDigest }: RegionRead): Reply {
     const store = this.#opened?.store;
     if (store?.buckets.has(bucketId) !== true)
       return ErrorReply.of('STARTING', 'this node does not know the bucket yet');
-    const slots = this.#sets.getServedSlots(region, bucketId);
+    const slots = this.#sets.getServedSlots(region, bucketId, slotsDigest);
     if (slots === undefined) return NOT_HELD_HERE;
+    // A walk from outside these slots would return its own cursor, and a cursor of 0 ends a scan.
+    const keyHash = definition.cursorKeyHash?.(args) ?? KEY_HASH_END;
+    if (keyHash < KEY_HASH_END && !slots.owns(keyHashToSlot(keyHash))) return NOT_HELD_HERE;
     const nowMs = this.timeMs;
     try {
       return definition.execute(

@@ -48,7 +48,7 @@ import { combineReplies, ReplyCollector } from '../reply-collector.js';
 import { type Completion, MAP_NOT_STORED, type QuorumChoice, type Request, type Route } from '../request.js';
 import type { FirstContact } from './first-contact.js';
 import type { QuorumReplica } from './quorum-replica.js';
-import type { RemoteQueries, RemoteQuery } from './remote-queries.js';
+import type { RegionRead, RemoteQueries, RemoteQuery } from './remote-queries.js';
 import type { ReplicaSets, ServingReplicas } from './replica-sets.js';
 
 const FLUSH_NOT_STORED = ErrorReply.of(
@@ -68,11 +68,11 @@ interface RoutedBuckets {
   /** Returns the version of a flush that the records here do not reflect until its map is stored, or 0. */
   getUnstoredFlush(bucketId: number): number;
   /** Waits for a newer map. Returns false when none is expected. */
-  postpone(retry: () => void, giveUp: () => void): boolean;
+  postpone(retry: () => void, giveUp: () => void, isRejected?: boolean): boolean;
   /** Routes a request again that reached nodes which are no longer replicas of the key. */
   resubmit(request: Request, key: Buffer): void;
   /** Executes a read over many keys on this node's records of one part of a group. */
-  serve(region: number, bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): Reply;
+  serve(region: number, read: RegionRead): Reply;
 }
 
 /** The parts of a node's eventual buckets that a route uses. */
@@ -224,17 +224,18 @@ class RoutedQuery implements RemoteQuery {
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
+  readonly slotsDigest: number;
   readonly #request: Request;
   readonly #parts: QuorumRouteParts;
   readonly #region: number;
   readonly #candidates: NodeId[];
   readonly #again: () => void;
+  #isRejected = false;
 
   constructor(
     request: Request,
     parts: QuorumRouteParts,
-    region: number,
-    candidates: NodeId[],
+    { region, slotsDigest, members }: ServingReplicas,
     again: () => void,
   ) {
     this.bucketId = request.bucket.id;
@@ -243,7 +244,10 @@ class RoutedQuery implements RemoteQuery {
     this.#request = request;
     this.#parts = parts;
     this.#region = region;
-    this.#candidates = candidates;
+    this.slotsDigest = slotsDigest;
+    this.#candidates = members.filter(
+      (member) => member !== parts.self && parts.membership.reachable(member),
+    );
     this.#again = again;
   }
 
@@ -255,10 +259,11 @@ class RoutedQuery implements RemoteQuery {
     const next = this.#candidates.shift();
     if (next !== undefined) this.#parts.queries.send(next, this.#region, this);
     // Replicas with a newer map reject nodes that do not know it, so the read waits for that map.
-    else if (!this.#parts.buckets.postpone(this.#again, this.#giveUp)) this.#giveUp();
+    else if (!this.#parts.buckets.postpone(this.#again, this.#giveUp, this.#isRejected)) this.#giveUp();
   }
 
   onReply(reply: Reply | undefined): void {
+    this.#isRejected ||= reply !== undefined;
     if (reply === undefined || isElsewhere(reply)) this.sendNext();
     else this.#request.completion.complete(reply);
   }
@@ -382,8 +387,8 @@ export class QuorumRoute implements Route {
       this.#queryRegion({ ...request, completion: collector.part(position) }, part);
   }
 
-  #queryRegion(request: Request, { region, members }: ServingReplicas): void {
-    const { bucket, definition, args, completion } = request;
+  #queryRegion(request: Request, serving: ServingReplicas): void {
+    const { bucket, definition, completion } = request;
     const { self, buckets } = this.#parts;
     // All groups must be asked with the same map. Otherwise keys that move between groups are counted twice, or not at all.
     const again =
@@ -395,19 +400,12 @@ export class QuorumRoute implements Route {
       if (!buckets.postpone(again, giveUp)) giveUp();
       return;
     }
-    if (members.includes(self) && !this.#parts.buckets.isFilling) {
+    const query = new RoutedQuery(request, this.#parts, serving, again);
+    if (serving.members.includes(self) && !buckets.isFilling) {
       // The read must see earlier writes of the same client.
       this.#parts.replica.beginSubmitted();
-      const reply = this.#parts.buckets.serve(region, bucket.id, definition, args);
-      if (!isElsewhere(reply)) {
-        completion.complete(reply);
-        return;
-      }
-    }
-    const candidates = members.filter(
-      (member) => member !== self && this.#parts.membership.reachable(member),
-    );
-    new RoutedQuery(request, this.#parts, region, candidates, again).sendNext();
+      query.onReply(buckets.serve(serving.region, query));
+    } else query.sendNext();
   }
 }
 

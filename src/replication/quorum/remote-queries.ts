@@ -8,7 +8,16 @@
  * - the number of queries in flight is limited.
  */
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
-import { buffer, type Codec, decode, listOf, record, varint } from '../../base/encoding/codec.js';
+import {
+  buffer,
+  type Codec,
+  decode,
+  fromLevel,
+  listOf,
+  record,
+  u32,
+  varint,
+} from '../../base/encoding/codec.js';
 import { LIMITS } from '../../base/limits.js';
 import type { CommandDefinition } from '../../commands/definition.js';
 import { commandById } from '../../commands/registry.js';
@@ -21,10 +30,15 @@ import type { PeerHub } from '../../peers/peer-hub.js';
 import { countIdsFrom, PeerRequests } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 
-export interface RemoteQuery {
+export interface RegionRead {
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
+  /** Says which slots the coordinator's map has in the region. It is not sent below level 6. */
+  readonly slotsDigest: number | undefined;
+}
+
+export interface RemoteQuery extends RegionRead {
   /** Called once. An undefined reply means that this peer did not answer, but another one may. */
   onReply(reply: Reply | undefined): void;
 }
@@ -41,6 +55,7 @@ interface Query {
   readonly bucketId: number;
   readonly commandId: number;
   readonly args: readonly Buffer[];
+  readonly slotsDigest: number | undefined;
 }
 
 const query: Codec<Query> = record({
@@ -48,6 +63,7 @@ const query: Codec<Query> = record({
   bucketId: varint,
   commandId: varint,
   args: listOf(buffer),
+  slotsDigest: fromLevel(6, u32),
 });
 
 export interface RemoteQueriesHost {
@@ -58,13 +74,7 @@ export interface RemoteQueriesHost {
   /** Called when a message was written to an outbox. */
   scheduleFlush(): void;
   /** Executes a peer's query on the records of this node. */
-  serve(
-    group: number,
-    bucketId: number,
-    definition: CommandDefinition,
-    args: readonly Buffer[],
-    from: NodeId,
-  ): Reply;
+  serve(region: number, read: RegionRead, from: NodeId): Reply;
 }
 
 export class RemoteQueries {
@@ -95,8 +105,8 @@ export class RemoteQueries {
   #write(id: number, { to, group, remoteQuery }: PendingQuery): boolean {
     const writer = this.#host.peers.beginMessage(to, MESSAGE.query, group);
     if (writer === undefined) return false;
-    const { bucketId, definition, args } = remoteQuery;
-    query.write(writer, { id, bucketId, commandId: definition.id, args });
+    const { bucketId, definition, args, slotsDigest } = remoteQuery;
+    query.write(writer, { id, bucketId, commandId: definition.id, args, slotsDigest });
     if (!this.#host.peers.endMessage(to)) return false;
     this.#host.scheduleFlush();
     return true;
@@ -104,8 +114,8 @@ export class RemoteQueries {
 
   /** Handles a peer's query. */
   receive(from: NodeId, group: number, body: Buffer): void {
-    const { id, bucketId, commandId, args } = decode(query, body);
-    this.#sendReply(from, group, id, this.#replyTo(from, group, bucketId, commandById(commandId), args));
+    const received = decode(query, body);
+    this.#sendReply(from, group, received.id, this.#replyTo(from, group, received));
     this.#host.scheduleFlush();
   }
 
@@ -126,19 +136,14 @@ export class RemoteQueries {
     peers.endMessage(to, false);
   }
 
-  #replyTo(
-    from: NodeId,
-    group: number,
-    bucketId: number,
-    definition: CommandDefinition | undefined,
-    args: readonly Buffer[],
-  ): Reply {
+  #replyTo(from: NodeId, group: number, { bucketId, commandId, args, slotsDigest }: Query): Reply {
+    const definition = commandById(commandId);
     // A node of a newer version may know more commands. Writes are never sent as queries.
     if (definition === undefined || definition.isWrite)
       return ErrorReply.of('NOT_SUPPORTED', 'the node asked does not know the command');
     if (this.#host.peers.queuedBytes(from) > LIMITS.maxPeerResponseBytes)
       return ErrorReply.of('OVERLOADED', 'too many answers wait for this node');
-    return this.#host.serve(group, bucketId, definition, args, from);
+    return this.#host.serve(group, { bucketId, definition, args, slotsDigest }, from);
   }
 
   /** Handles a peer's reply. */

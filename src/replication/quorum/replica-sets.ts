@@ -5,7 +5,7 @@
  * During a change of replicas (`cluster/replica-changes.ts`) the slots of a group form several regions. Otherwise each group is
  * one region, and the slot of a request does not matter.
  */
-import { computeSlot, keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
+import { computeSlot, hash32, keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
 import { bucketsByNumber, type ClusterMap, type FormerCounts } from '../../cluster/map.js';
 import {
   areSameNodeSets,
@@ -28,6 +28,8 @@ const MAX_KEPT_SETS = 4096;
 /** A part of a group, with the replicas that can answer for all keys in it. */
 export interface ServingReplicas {
   readonly region: number;
+  /** Two maps of a ring can have the same epoch, and different slots in a region. */
+  readonly slotsDigest: number;
   readonly members: readonly NodeId[];
 }
 
@@ -40,6 +42,7 @@ interface Region {
   readonly region: ReplicaRegion;
   /** Created on first use. */
   slots: SlotSet | undefined;
+  readonly slotsDigest: number;
   /** Replica sets by bucket. */
   readonly sets: Map<number, ReplicaSet>;
 }
@@ -58,6 +61,8 @@ export class ReplicaSets {
   #compared = new Map<number, { readonly region: ReplicaRegion; readonly group: RepairGroup }>();
   /** One object for each distinct set, by the ids of its members. */
   readonly #known = new Map<string, ReplicaSet>();
+  /** For each bucket, a flag for each slot whose records this node has dropped, until it is a replica of that slot again. */
+  readonly #dropped = new Map<number, Uint8Array>();
 
   constructor(self: NodeId) {
     this.#self = self;
@@ -71,6 +76,7 @@ export class ReplicaSets {
     this.#counts = map.replicas?.counts ?? [];
     this.#leaving = map.nodes.filter(({ leaving }) => leaving === true).map(({ id }) => id);
     this.#givenUp = map.nodes.filter(({ givenUp }) => givenUp === true).map(({ id }) => id);
+    this.#forgetDropped();
     if (this.#known.size > MAX_KEPT_SETS) this.#known.clear();
   }
 
@@ -113,7 +119,12 @@ export class ReplicaSets {
   #use(region: ReplicaRegion): Region {
     let used = this.#used.get(region);
     if (used === undefined) {
-      used = { region, slots: undefined, sets: new Map() };
+      used = {
+        region,
+        slots: undefined,
+        slotsDigest: hash32(Buffer.from(region.ranges.join())),
+        sets: new Map(),
+      };
       this.#used.set(region, used);
     }
     return used;
@@ -151,8 +162,9 @@ export class ReplicaSets {
     const at =
       keyHash === undefined ? undefined : this.#regionAt(Math.min(SLOT_COUNT - 1, keyHashToSlot(keyHash)));
     const selected = at === undefined || regions.length === 1 ? regions : [at];
-    return selected.map(({ region }) => ({
+    return selected.map(({ region, slotsDigest }) => ({
       region: region.id,
+      slotsDigest,
       members: this.#membersBefore(region, bucketId),
     }));
   }
@@ -162,12 +174,38 @@ export class ReplicaSets {
     return bucket === undefined ? [] : getRegionReplicas(region, bucket, this.#counts).before;
   }
 
-  /** Returns the slots for which this node can answer alone, or undefined if there are none. */
-  getServedSlots(region: number, bucketId: number): SlotSet | undefined {
+  noteDropped(bucketId: number, slot: number): void {
+    const flags = this.#dropped.get(bucketId) ?? new Uint8Array(SLOT_COUNT);
+    this.#dropped.set(bucketId, flags);
+    flags[slot] = 1;
+  }
+
+  #forgetDropped(): void {
+    for (const [id, flags] of this.#dropped) {
+      const bucket = this.#buckets.get(id);
+      if (bucket === undefined) this.#dropped.delete(id);
+      else
+        for (const region of this.#regions.all)
+          if (getRegionReplicas(region, bucket).now.includes(this.#self))
+            for (const [first, last] of region.ranges) flags.fill(0, first, last + 1);
+    }
+  }
+
+  /** A change that has ended begins again when a ring learns of an earlier one. Its former replicas may then lack their records. */
+  #hasDropped({ change, ranges }: ReplicaRegion, bucketId: number): boolean {
+    const flags = this.#dropped.get(bucketId);
+    if (change === undefined || flags === undefined) return false;
+    return ranges.some(([first, last]) => flags.subarray(first, last + 1).includes(1));
+  }
+
+  /** Returns the slots of the region if this node can answer for them alone, and they are the ones that the caller means. */
+  getServedSlots(region: number, bucketId: number, slotsDigest: number | undefined): SlotSet | undefined {
     const found = this.#regions.all.find(({ id }) => id === region);
     if (found === undefined) return undefined;
     const known = this.#use(found);
     if (!this.#membersBefore(known.region, bucketId).includes(this.#self)) return undefined;
+    if ((slotsDigest ?? known.slotsDigest) !== known.slotsDigest || this.#hasDropped(found, bucketId))
+      return undefined;
     known.slots ??= new SlotSet(known.region.ranges.map(([first, last]) => ({ first, last })));
     return known.slots;
   }

@@ -121,6 +121,8 @@ export class ReplicaTransition {
     this.#cleanSlots = 0;
     const { store, journal } = this.#options;
     const isFirst = this.#map === undefined;
+    // A merged map may have lost the report, and listings wait for it.
+    if (map.history?.hasForked === true) this.#reportAtMs = Number.NEGATIVE_INFINITY;
     this.#map = map;
     const { since = 0 } = map.replicas ?? {};
     const knownSince = store.replicasSince;
@@ -213,7 +215,9 @@ export class ReplicaTransition {
         const { members, includesSelf } = sets.at(slot, id);
         if (members.length === 0 || includesSelf) continue;
         this.#cleanSlots = 0;
-        if (handOver(id, slot, members)) store.clearSlot(id, slot);
+        if (!handOver(id, slot, members)) continue;
+        store.clearSlot(id, slot);
+        sets.noteDropped(id, slot);
       }
     }
   }

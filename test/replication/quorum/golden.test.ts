@@ -72,7 +72,7 @@ describe('the golden file of queries', () => {
         queuedBytes: () => 0,
         sendLarge: () => false,
       },
-      serve: (_group, bucketId, definition, args) => {
+      serve: (_group, { bucketId, definition, args }) => {
         served.push([bucketId, definition.name, ...args.map(String)]);
         return REPLIES[served.length - 1]!;
       },
@@ -88,6 +88,7 @@ describe('the golden file of queries', () => {
         bucketId: 300,
         definition: command(String(name)),
         args: args.map(bytes),
+        slotsDigest: undefined,
         onReply: (reply) => answers.push(reply === undefined ? 'none' : plain(reply)),
       });
     }

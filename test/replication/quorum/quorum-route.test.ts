@@ -56,7 +56,7 @@ class Fixture {
       self: 'n1',
       sets: {
         of: () => setOf(this.members),
-        listServingReplicas: () => [{ region: 1, members: this.members }],
+        listServingReplicas: () => [{ region: 1, slotsDigest: 0, members: this.members }],
       },
       clientClock: { behindClusterMs: () => 0 },
       membership: { reachable: (node) => !this.unreachable.has(node) },

@@ -46,7 +46,7 @@ class Asker {
         return true;
       },
     },
-    serve: (group, bucketId, definition, args) => {
+    serve: (group, { bucketId, definition, args }) => {
       this.served.push([group, bucketId, definition.name, args.map(String)]);
       return 12;
     },
@@ -58,6 +58,7 @@ class Asker {
       bucketId: 7,
       definition: command(String(words[0])),
       args: words.slice(1).map(bytes),
+      slotsDigest: undefined,
       onReply: (reply: Reply | undefined) => answers.push(reply === undefined ? 'none' : plain(reply)),
     });
     return answers;
@@ -111,6 +112,7 @@ describe('a query to a peer', () => {
       bucketId: 7,
       definition: command('DBSIZE'),
       args: [],
+      slotsDigest: undefined,
       onReply: () => second.push(asker.ask('n3', ['DBSIZE'])),
     });
     asker.queries.peerReset('n2');

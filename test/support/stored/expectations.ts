@@ -29,21 +29,16 @@ function omitPendingKeys(content: Content): Content {
   return Object.fromEntries(Object.entries(content).map(([bucket, keys]) => [bucket, omit(keys)]));
 }
 
-export function readAllKeys(fleet: Fleet, manifest: Manifest, named?: Content): Promise<Content> {
+export function readAllKeys(fleet: Fleet, manifest: Manifest): Promise<Content> {
   return readContent(
     fleet.running().map(({ resp }) => resp),
     listBucketNames(manifest),
-    named,
   );
 }
 
 /** No key is missing, changed, or back from its deletion. */
 export async function expectKeys(fleet: Fleet, manifest: Manifest): Promise<void> {
-  // One replica answers a listing, and may be stale. So while a ring changes, its keys are also read by name, from any replica that has them.
-  const isChanging =
-    manifest.topology === 'ring' && NODES.some((id) => isMigrating(readStoredMap(fleet, id)));
-  const content = await readAllKeys(fleet, manifest, isChanging ? manifest.content.late : undefined);
-  expect(omitPendingKeys(content)).toEqual(manifest.content.late);
+  expect(omitPendingKeys(await readAllKeys(fleet, manifest))).toEqual(manifest.content.late);
   expect(await readVersions(fleet.running()[0]!.http, Object.keys(manifest.versions))).toEqual(
     manifest.versions,
   );

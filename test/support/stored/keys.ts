@@ -167,11 +167,9 @@ async function describeKey(redis: Redis, key: Buffer): Promise<string> {
   return `${type} ${summary}${expiryMs < 0 ? '' : ` until ${expiryMs}`}`;
 }
 
-async function describeBucket(redis: Redis, named: readonly string[]): Promise<Content[string]> {
+async function describeBucket(redis: Redis): Promise<Content[string]> {
   const keys: Buffer[] = [];
   for await (const page of redis.scanBufferStream({ count: 1000 })) keys.push(...(page as Buffer[]));
-  const listed = new Set(keys.map((key) => key.toString('latin1')));
-  keys.push(...named.filter((name) => !listed.has(name)).map((name) => Buffer.from(name, 'latin1')));
   // The lock of an interrupted table migration ends with its lease.
   const described = keys
     .filter((key) => !key.includes('{lock:'))
@@ -184,13 +182,10 @@ async function describeBucket(redis: Redis, named: readonly string[]): Promise<C
 export async function readContent(
   addresses: readonly string[],
   buckets: readonly string[],
-  named: Content = {},
 ): Promise<Content> {
   const content: Content = {};
   for (const [index, bucket] of buckets.entries())
-    content[bucket] = await withRedis(addresses[index % addresses.length]!, bucket, (redis) =>
-      describeBucket(redis, Object.keys(named[bucket] ?? {})),
-    );
+    content[bucket] = await withRedis(addresses[index % addresses.length]!, bucket, describeBucket);
   return content;
 }
 

@@ -1,0 +1,89 @@
+/** A change of a ring's replicas that has ended begins again when an earlier change of the map turns up. Listings stay whole meanwhile. */
+import { expect, test } from 'vitest';
+import type { BucketSpecification } from '../../../src/cluster/map.js';
+import type { Reply } from '../../../src/keyspace/reply.js';
+import type { Node } from '../../../src/node/node.js';
+import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { plain } from '../../support/nodes/test-machine.js';
+
+const BUCKET: BucketSpecification = {
+  name: 'default',
+  replication: 'quorum',
+  engine: 'memory',
+  ttlMs: 0,
+  quorum: { r: 1, w: 1, durable: true },
+};
+const KEYS = Array.from({ length: 60 }, (_, number) => `k${number}`).sort();
+const COORDINATOR = 2;
+const NEWCOMER = 3;
+
+const isChanging = ({ status }: Node): boolean => (status.map()?.replicas?.begun ?? 0) > 0;
+
+/** A coordinator makes changes of its own while a join ends, and the former replicas drop their records. */
+async function forkDuringJoin(world: NodeWorld, replicas: number, ownChanges: number): Promise<Node[]> {
+  const join = world.machines.slice(0, NEWCOMER).map(({ address }) => address);
+  const ring: StartOptions = { topology: 'chord', replicas, buckets: [BUCKET], join };
+  const nodes = [await world.start(0, ring), await world.start(1, ring)];
+  const coordinator = await world.start(COORDINATOR, { ...ring, roles: ['coordinator'] });
+  nodes.push(coordinator);
+  await world.until('the founders serve', () => nodes.every(({ status }) => status.ready()));
+  for (const key of KEYS) expect(await world.run(nodes[0]!, ['SET', key, 'v'])).toBe('+OK');
+  await world.pass(1000);
+  world.separate([COORDINATOR], [0, 1, NEWCOMER]);
+  await world.until('the coordinator is alone', () =>
+    coordinator.status.membership.states().every(({ id, reachable }) => id === 'n3' || !reachable),
+  );
+  for (let change = 1; change <= ownChanges; change++)
+    await world.settled(coordinator.admin.buckets.update('default', { ttlMs: change * 3_600_000 }));
+  nodes.push(await world.start(NEWCOMER, ring));
+  await world.until('the join has begun', () => isChanging(nodes[0]!));
+  await world.until('the join has ended', () => !nodes.some(isChanging));
+  await world.pass(2000);
+  return nodes;
+}
+
+/** Resolves to the sorted keys, or to the error that ends the scan. */
+async function scanAll(world: NodeWorld, node: Node): Promise<unknown> {
+  const keys: string[] = [];
+  let cursor = '0';
+  do {
+    const replies = world.submit(node, ['SCAN', cursor, 'COUNT', '1000']);
+    while (replies.length === 0)
+      await new Promise<void>((resolve) => world.scheduler.schedule(1, undefined, resolve));
+    const reply = plain(replies[0]!) as string | [string, string[]];
+    if (typeof reply === 'string') return reply;
+    cursor = reply[0];
+    keys.push(...reply[1]);
+  } while (cursor !== '0');
+  return keys.sort().join();
+}
+
+/** Returns the distinct results of SCAN and DBSIZE at the storage nodes, from the merge until the join has ended again. */
+async function listDuringMerge(replicas: number, ownChanges: number): Promise<Set<unknown>> {
+  const world = new NodeWorld('late changes', 4);
+  const members = (await forkDuringJoin(world, replicas, ownChanges)).toSpliced(COORDINATOR, 1);
+  const scans: Promise<unknown>[] = [];
+  const sizes: (readonly Reply[])[] = [];
+  world.fabric.healAll();
+  await world.until('the parts meet', () => members.some(isChanging));
+  while (members.some(isChanging)) {
+    scans.push(...members.map((node) => scanAll(world, node)));
+    sizes.push(...members.map((node) => world.submit(node, ['DBSIZE'])));
+    await world.pass(scans.length < 60 ? 1 : 100);
+  }
+  const listed = await world.settled(Promise.all(scans));
+  await world.until('all have replied', () => sizes.every(({ length }) => length > 0));
+  return new Set([...listed, ...sizes.flat().map((reply) => plain(reply))]);
+}
+
+const WHOLE = new Set<unknown>([KEYS.join(), KEYS.length]);
+
+test.each([3, 6])('SCAN and DBSIZE have all keys while %i late changes repeat a join', async (ownChanges) => {
+  expect(await listDuringMerge(2, ownChanges)).toEqual(WHOLE);
+});
+
+test('SCAN and DBSIZE wait or fail, and omit no key, if the only former replica has dropped its records', async () => {
+  const results = await listDuringMerge(1, 3);
+  expect(results.isSupersetOf(WHOLE)).toBe(true);
+  for (const other of results.difference(WHOLE)) expect(other).toMatch(/^-CLUSTERDOWN /);
+});
