@@ -213,8 +213,9 @@ const CLUSTER_SECRET = 'the secret of a simulated cluster';
 
 export async function startNode(start: NodeStart): Promise<NodeServer> {
   const drawn = withPreset(buildConfiguration(start), start);
-  const configuration = { ...drawn, cluster: { ...drawn.cluster, secrets: [CLUSTER_SECRET] } };
-  return createNode(start.overrides?.configure(configuration) ?? configuration, {
+  const edited = start.overrides?.configure(drawn) ?? drawn;
+  const configuration = { ...edited, cluster: { secrets: [CLUSTER_SECRET], ...edited.cluster } };
+  return createNode(configuration, {
     env: start.env,
     logger: SILENT_LOGGER,
     release: start.release,

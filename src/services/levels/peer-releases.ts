@@ -52,6 +52,7 @@ const RESPONSE: Codec<ReleaseReport & { readonly id: number }> = record({
 
 /** This group number marks a request for the credentials too, and a response that has them. 0.9 ignores it, and responds without. */
 const WITH_CREDENTIALS = 1;
+/** Below its level it goes only to a node that has asked for it. @level 6 */
 const RESPONSE_WITH_CREDENTIALS = pair(
   RESPONSE,
   record<CredentialsReport>({
