@@ -12,7 +12,7 @@ import type { NodeId } from '../protocol/log-core.js';
 export const PROOF_LEVEL = 6;
 
 export const PROOF_REMEDY =
-  'Give all nodes the same `cluster.secret` (QUOIN_CLUSTER_SECRET), or certificates from `quoin init`. If nobody else can reach their ports, set `security.trustedNetwork: true` (QUOIN_TRUSTED_NETWORK) instead.';
+  'Give all nodes the same `cluster.secret` (QUOIN_CLUSTER_SECRET), or certificates from `quoin init`. If only trusted machines can reach their ports, set `security.trustedNetwork: true` (QUOIN_TRUSTED_NETWORK) instead.';
 
 interface PeerSettings {
   readonly isTrusted: boolean;

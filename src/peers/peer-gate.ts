@@ -6,7 +6,7 @@
  * - a node with a secret offers its proof on each link without a certificate, whether or not one is demanded. So no link has to be
  *   opened again when the cluster gets its first user or reaches level 6;
  * - where a proof is demanded, only a member of the map is excused, only below level 6, and only in frames below that level. A
- *   caller must name the member's incarnation, which a node shows to no stranger. A node without a map excuses nobody.
+ *   caller must name the member's incarnation, which a node shows only to its peers. A node without a map excuses no peer.
  */
 import { getLevel } from '../base/levels.js';
 import type { ClusterMap } from '../cluster/map.js';
