@@ -179,7 +179,7 @@ test.each([
   },
 );
 
-test('short connections that keep a write in flight do not prolong the drain for ever', async () => {
+test('short connections that keep a write in flight do not prolong the drain forever', async () => {
   const { site, first, other, open, connect, move, untilSwitched } = await startCluster();
   const listener = await connect(other, SUBSCRIBE);
   await move();

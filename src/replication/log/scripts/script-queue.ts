@@ -168,7 +168,7 @@ export class ScriptQueue {
     return { commands: admitted, guardVersion: machine.lastChange.version };
   }
 
-  /** Removes commands that need no trial. Those that would overtake a rejected one go back to their senders. */
+  /** Removes commands that need no trial. A command that would overtake a rejected one goes back to its sender. */
   #takeInOrder(count: number): TrialCommand[] {
     const taken: TrialCommand[] = [];
     for (const queued of this.remove(count))
