@@ -59,10 +59,10 @@ export class SlowCommands extends Commands {
 
   /** Delivers all those writes once more, as a suspended restore does with what is in its socket. */
   async wake(): Promise<void> {
-    for (const argv of this.#checkedWrites.splice(0))
-      await this.#send([argv]).catch((error: unknown) => {
-        if (!(error instanceof QuoinError && error.code === 'CONDITION_FAILED')) throw error;
-      });
+    if (this.#checkedWrites.length === 0) return;
+    await this.#send(this.#checkedWrites.splice(0)).catch((error: unknown) => {
+      if (!(error instanceof QuoinError && error.code === 'CONDITION_FAILED')) throw error;
+    });
   }
 
   async #send(commands: readonly CommandArgv[]): Promise<RespValue> {

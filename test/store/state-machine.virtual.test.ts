@@ -522,8 +522,8 @@ describe('a snapshot', () => {
       expect(() =>
         new TestMachine({ buckets: [] }).machine.restoreMetadata(head.subarray(0, length)),
       ).toThrow(DecodeError);
-    head[0] = 9;
-    expect(() => machine.machine.restoreMetadata(head)).toThrow(/head format 9/);
+    head[0] = 99;
+    expect(() => machine.machine.restoreMetadata(head)).toThrow(/head format 99/);
   });
 
   test('drops keys, buckets and sessions on reset', () => {

@@ -26,10 +26,10 @@ import { retryWhileSlow } from './slow-cluster.js';
 import { findStrayKey } from './stray-keys.js';
 import {
   type BucketRun,
-  type Destination,
   toDiscardCommand,
   toFlushCommand,
   toMarkCommand,
+  type WrittenBucket,
 } from './write-commands.js';
 
 /** Ends the mark of a restore over former keys. No other run takes these for keys of the backup, and abandoning keeps them. */
@@ -38,7 +38,7 @@ export const MERGED_SUFFIX = '+';
 /** What a restore does with the keys that a bucket has. */
 type Plan = 'resume' | 'merge' | 'empty';
 
-export interface Target extends Destination {
+export interface Target extends WrittenBucket {
   /** The source bucket, as described in the backup. */
   readonly from: BucketDescription;
   readonly name: string;

@@ -17,7 +17,7 @@ export interface BucketRun {
   readonly overwrites: boolean;
 }
 
-export interface Destination {
+export interface WrittenBucket {
   readonly ttlMs: number;
   readonly isLinearizable: boolean;
   /** Absent if the nodes cannot check the writes. */
@@ -36,7 +36,10 @@ function toRunWrite(run: BucketRun, key: Word, expiresAtMs: number, ...operation
   return ['QUOIN.RESTOREWRITE', key, String(run.id), toMode(run), String(expiresAtMs), ...operation];
 }
 
-export function toSetCommands({ ttlMs, isLinearizable, run }: Destination, record: KeyValue): CommandArgv[] {
+export function toSetCommands(
+  { ttlMs, isLinearizable, run }: WrittenBucket,
+  record: KeyValue,
+): CommandArgv[] {
   const { key, value, expiresAtMs } = record;
   if (run !== undefined)
     return [['QUOIN.RESTORESET', key, value, String(run.id), toMode(run), String(expiresAtMs)]];

@@ -13,7 +13,7 @@ import { checkRun } from './checks.js';
 
 /** A run ends under the id after its own, so that late copies of its writes are rejected too. */
 const IDS_PER_RUN = 2;
-/** No command can use up the ids. */
+/** The ids that follow this one are still safe integers. */
 const MAX_RUN_ID = 2 ** 53 - 2 ** 40;
 
 function isValid(args: readonly Buffer[]): boolean {

@@ -50,7 +50,7 @@ interface Write {
   readonly key: Buffer;
   readonly terms: WriteTerms;
   readonly expiry: Buffer;
-  /** The arguments of the operation. Those that it does not take are empty. */
+  /** The arguments of the operation. Arguments that it does not take are empty. */
   readonly first: Buffer;
   readonly second: Buffer;
   readonly operation: Operation;
