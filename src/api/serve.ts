@@ -221,6 +221,7 @@ export async function serveNode(
     onFailed: end,
     onDirectoryCreated: ignoreInGit,
     acceptsCopy,
+    servesClients: opensPorts,
     skippedCommands,
     rehashPassword: createRehasher(configuration),
     heldLock: heldLock && env.disk.borrowLock(heldLock),

@@ -120,7 +120,11 @@ async function planChange(
 }
 
 /** Whether the entries are to close a store that has no record. One that was founded closed has been opened on purpose. */
-function closesStore({ map, founding, users }: UserPlanContext): boolean {
+export function closesStore({
+  map,
+  founding,
+  users,
+}: Pick<UserPlanContext, 'map' | 'founding' | 'users'>): boolean {
   const current = map.users?.find(({ name }) => name === DEFAULT_USER);
   if (current === undefined) return true;
   const founded = findUser(founding, DEFAULT_USER);

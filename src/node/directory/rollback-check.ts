@@ -82,8 +82,10 @@ interface Hold {
   readonly unreachable: Set<string>;
   /** The addresses of peers that have answered for another cluster, and have been reachable since. */
   readonly foreign: Set<string>;
+  /** The encoded map of each peer's last hello. */
+  readonly maps: Map<NodeId, string>;
   readonly untilMs: number;
-  readonly proceed: () => void;
+  readonly proceed: (shownMaps: readonly string[]) => void;
 }
 
 export class RollbackCheck {
@@ -110,8 +112,8 @@ export class RollbackCheck {
       : `checking with ${missing} that this data directory has all acknowledged writes`;
   }
 
-  /** Queries the other nodes of the map, at the map's addresses and at those of `join`, and calls `proceed` when the check has passed. */
-  hold(map: ClusterMap, join: readonly string[], nowMs: number, proceed: () => void): void {
+  /** Queries the other nodes of the map, at the map's addresses and at those of `join`, and calls `proceed` with their maps when the check has passed. */
+  hold(map: ClusterMap, join: readonly string[], nowMs: number, proceed: Hold['proceed']): void {
     const { self, electionTimeoutMs, peers } = this.#options;
     // An ephemeral node has seen no promises, and may never come back.
     const witnesses = map.nodes.filter(({ id }) => id !== self.id && !isEphemeralId(id));
@@ -124,6 +126,7 @@ export class RollbackCheck {
       responded: new Set(),
       unreachable: new Set(),
       foreign: new Set(),
+      maps: new Map(),
       untilMs: nowMs + WAIT_ELECTION_TIMEOUTS * electionTimeoutMs,
       proceed,
     };
@@ -145,7 +148,7 @@ export class RollbackCheck {
     if (this.#missing().length > 0 && (starts.isCopy || nowMs < hold.untilMs)) return;
     starts.confirm();
     this.#hold = undefined;
-    hold.proceed();
+    hold.proceed([...new Set(hold.maps.values())]);
   }
 
   /** Records when a node that lost power has caught up. Call it regularly. */
@@ -212,6 +215,7 @@ export class RollbackCheck {
     if (this.#isReplaced(hello)) return createReplacedDirectoryError(this.#options.directory, node.id);
     const loss = observations && this.#loss(observations);
     if (loss !== undefined) return new QuoinError('LOST_DISK', `${node.id} says: ${loss}`);
+    if (hello.map !== '') hold?.maps.set(node.id, hello.map);
     if (observations !== undefined) this.#compare(node.id, observations);
     if (isParticipating && starts !== undefined && !isEphemeralId(node.id))
       this.#options.starts.see(node.id, node.incarnation, starts);

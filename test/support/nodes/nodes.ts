@@ -62,6 +62,7 @@ export interface StartOptions {
   /** Stores with damaged pages are rebuilt from their readable content. */
   readonly rebuildsStores?: boolean;
   readonly acceptsCopy?: boolean;
+  readonly servesClients?: boolean;
   readonly skippedCommands?: NodeDependencies['skippedCommands'];
   readonly logger?: Logger;
   /** The values of `cluster.secret`. By default all nodes have the same one. */
@@ -237,6 +238,7 @@ export class NodeWorld {
         users: options.users ?? [],
         skippedCommands: options.skippedCommands,
         acceptsCopy: options.acceptsCopy === true,
+        servesClients: options.servesClients === true,
         ...(options.checkEngine === undefined ? {} : { checkEngine: options.checkEngine }),
         onFailed: (error) => this.failures.set(number, error),
       },
