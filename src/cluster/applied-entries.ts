@@ -24,7 +24,7 @@ import { type ChangeResult, refused } from './map-change.js';
 /** The level from which the map has the record. */
 export const APPLIED_ENTRIES_LEVEL = 6;
 
-export const NO_ENTRIES: AppliedEntries = { users: [], buckets: [] };
+export const NO_APPLIED_ENTRIES: AppliedEntries = { users: [], buckets: [] };
 
 /** The counts n, r and w have no default, because they follow the cluster's size. */
 export const DEFAULT_BUCKET_SETTINGS = {
@@ -110,7 +110,7 @@ export function firstAppliedEntries(
 
 /** Returns the record with these entries, or undefined if it has them all. */
 export function withEntries(map: ClusterMap, entries: AppliedEntries): AppliedEntries | undefined {
-  const { applied = NO_ENTRIES } = map;
+  const { applied = NO_APPLIED_ENTRIES } = map;
   const users = entries.users.filter((entry) => !applied.users.some((one) => isSameUserEntry(one, entry)));
   const buckets = entries.buckets.filter(
     (entry) => !applied.buckets.some((one) => isSameBucketEntry(one, entry)),

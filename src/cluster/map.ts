@@ -190,7 +190,7 @@ export interface AppliedBucket {
   readonly engine: BucketSpecification['engine'];
   /** Absent: the entry has matched a bucket of either kind. @level 6 */
   readonly keys?: BucketSpecification['keys'];
-  /** Those that differ from their defaults. @level 6 */
+  /** The settings that differ from their defaults. @level 6 */
   readonly settings: BucketChanges;
 }
 

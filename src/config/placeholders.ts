@@ -1,17 +1,17 @@
-/** Recognizes secrets that another program should have replaced. Such a text is known to everybody who reads the file. */
+/** Recognizes secrets that another program should have replaced. Such a text is easy to guess. */
 import { QuoinError } from '../base/errors.js';
 import type { NodeConfiguration } from './types.js';
 
 /** Other programs replace these: `$NAME`, `${NAME:-default}`, `$(NAME)`, `{{ name }}`, and YAML's words for no value. */
 const PLACEHOLDER = /^(\$[A-Z_][A-Z\d_]*|\$\(.+\)|\{\{.+\}\}|null|~)$|\$\{.+\}/;
 
-export function isPlaceholder(secret: string | undefined): boolean {
+export function looksLikePlaceholder(secret: string | undefined): boolean {
   return secret !== undefined && PLACEHOLDER.test(secret);
 }
 
 /** Throws CONFIG_INVALID for a password that looks like a placeholder. */
 export function checkPasswords({ security }: NodeConfiguration, origin: string): void {
-  const index = security?.users?.findIndex(({ password }) => isPlaceholder(password)) ?? -1;
+  const index = security?.users?.findIndex(({ password }) => looksLikePlaceholder(password)) ?? -1;
   if (index < 0) return;
   throw new QuoinError(
     'CONFIG_INVALID',

@@ -5,7 +5,7 @@ import {
   checkPasswords,
   decodeText,
   findUnexpandedKeys,
-  isPlaceholder,
+  looksLikePlaceholder,
   type NodeConfiguration,
   type NodeSelection,
   parseConfiguration,
@@ -76,7 +76,7 @@ function findIneffectiveSettings({ node, cluster }: NodeConfiguration): readonly
 /** Returns the keys of Slack's secrets that look like placeholders. */
 function findPlaceholderSecrets({ slack }: NodeConfiguration): readonly string[] {
   return (['signingSecret', 'botToken'] as const)
-    .filter((key) => isPlaceholder(slack?.[key]))
+    .filter((key) => looksLikePlaceholder(slack?.[key]))
     .map((key) => `slack.${key}`);
 }
 

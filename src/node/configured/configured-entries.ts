@@ -12,7 +12,7 @@ import { asError, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { FIRST_LEVEL, getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
-import { APPLIED_ENTRIES_LEVEL, NO_ENTRIES } from '../../cluster/applied-entries.js';
+import { APPLIED_ENTRIES_LEVEL, NO_APPLIED_ENTRIES } from '../../cluster/applied-entries.js';
 import type { AppliedEntries, BucketSpecification } from '../../cluster/map.js';
 import type { EntryEffect, MapChange } from '../../cluster/map-change.js';
 import type { NodeConfiguration } from '../../config/types.js';
@@ -232,7 +232,7 @@ export class ConfiguredEntries {
     return {
       canRecord,
       records: { users: records.flatMap((one) => one.users), buckets: records.flatMap((one) => one.buckets) },
-      steps: planned.flatMap(({ record = NO_ENTRIES, effect }) =>
+      steps: planned.flatMap(({ record = NO_APPLIED_ENTRIES, effect }) =>
         effect ? { entries: record, effect } : [],
       ),
       rejections: listTexts('rejection'),
