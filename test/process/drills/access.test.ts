@@ -26,7 +26,7 @@ import { requireTools } from '../../support/tools.js';
 
 requireTools('iproute2', 'namespaces', 'util-linux');
 
-const [SERVER, ...STRANGERS] = SERVERS;
+const [SERVER, ...OUTSIDERS] = SERVERS;
 const at = (port: number): string => `${SERVER}:${port}`;
 /** The exposed node has the first five. The tools lead to a second node, which listens on loopback. */
 const OPEN_PORTS = {
@@ -261,11 +261,11 @@ describe('a store with users', () => {
       undefined,
       'ACL SETUSER admin on >winter-garden ~* &* +@all',
       `ACL SETUSER alice on >summer-house ${ALICE_RULES}`,
-      'ACL SETUSER guest on nopass ~* &* +@all',
+      'ACL SETUSER reader on nopass ~* &* +@all',
     ),
   );
 
-  test.each([undefined, 'guest:anything'])(
+  test.each([undefined, 'reader:anything'])(
     'refuses another machine whose user has no password, with the login %s',
     (login) => expectLockedOut(login, PROTECTED),
   );
@@ -344,10 +344,10 @@ describe('a store with users', () => {
       return ((await json(response)) as { nodes: { id: string }[] }).nodes.map(({ id }) => id).sort();
     };
     const polling = { timeout: DEADLINE_MS, interval: POLL_MS };
-    // A stranger chooses its own configuration, so it can pass the check at its start.
-    await startJoining(STRANGERS[0], 'bare', '', { trustedNetwork: true });
-    await startJoining(STRANGERS[1], 'wrong', `not-${SECRET}`);
-    for (const host of STRANGERS)
+    // A node that is not a member chooses its own configuration, so it can pass the check at its start.
+    await startJoining(OUTSIDERS[0], 'bare', '', { trustedNetwork: true });
+    await startJoining(OUTSIDERS[1], 'wrong', `not-${SECRET}`);
+    for (const host of OUTSIDERS)
       await expect
         .poll(() => node.output(), polling)
         .toMatch(new RegExp(`not proved cluster.secret.*${host}`));

@@ -1,6 +1,6 @@
 /**
  * Every HTTP route and gRPC method, with what the user `alice` gets when it asks for another user's key. The access drill fails
- * for a route that is missing here, so whoever adds one decides who may use it.
+ * for a route that is missing here, so each new one states who may use it.
  */
 
 /** `open` needs no login. `filtered` answers every user, without the keys of others. */
