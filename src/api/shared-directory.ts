@@ -4,12 +4,18 @@ import { asError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { HttpServerOptions } from './http/server.js';
 import type { RespServerOptions } from './resp/server.js';
+import type { ClientSession } from './resp/session/session.js';
 
 type ServerOptions = Omit<RespServerOptions & HttpServerOptions, 'address'>;
 
 interface LocalServers {
   readonly accept: (socket: Socket) => void;
   readonly close: () => Promise<void>;
+}
+
+/** An attached process of 0.9 keeps a connection on which it has sent one PING. Later releases send ECHO. */
+function isEarlierAttachment({ commandsProcessed, lastCommand }: ClientSession): boolean {
+  return commandsProcessed === 1 && lastCommand?.name === 'ping';
 }
 
 async function loadServers(options: ServerOptions): Promise<LocalServers> {
@@ -19,6 +25,8 @@ async function loadServers(options: ServerOptions): Promise<LocalServers> {
     ...options,
     resp: { run: (request) => resp.run(request), slowLog: resp.state.slowLog },
   });
+  // Such a process could not take over a directory of a higher level.
+  options.node.admin.level.keepWhile(() => resp.state.sessions.values().some(isEarlierAttachment));
   return {
     accept: (socket) => resp.accept(socket),
     close: async () => {

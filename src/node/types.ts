@@ -186,7 +186,7 @@ export interface AdminApi {
   readonly users: UserAdministration;
   /** Rejects with NOT_SUPPORTED unless the cluster is a static store. */
   readonly shards: ShardAdministration;
-  readonly level: Pick<LevelStatus, 'raise'>;
+  readonly level: Pick<LevelStatus, 'raise' | 'keepWhile'>;
   readonly rebalancer: {
     /** Plans which slots must move so that all groups have the same amount, and decides the plan unless it is a dry run. */
     rebalance(by: Measure, isDryRun: boolean): Promise<RebalancePlan>;
@@ -257,7 +257,7 @@ export interface StatusApi {
     holdsWrite(logNumber: number, submittedAtMs: number, nowMs: number): boolean;
   };
   /** The level that the cluster uses, and the releases of its nodes. */
-  readonly level: Omit<LevelStatus, 'raise'>;
+  readonly level: Omit<LevelStatus, 'raise' | 'keepWhile'>;
   readonly membership: {
     /** Returns all members including this node, in the order of the map. */
     states(): readonly MemberStatus[];

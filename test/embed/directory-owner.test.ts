@@ -144,7 +144,9 @@ describe('a shared directory', () => {
     const sockets: Socket[] = [];
     // The owner is still starting at the first attempt.
     const accept = (socket: Socket): void => {
-      socket.once('data', () => socket.write(sockets.push(socket) === 1 ? '-LOADING\r\n' : '+PONG\r\n'));
+      socket.once('data', () =>
+        socket.write(sockets.push(socket) === 1 ? '-LOADING\r\n' : '$8\r\nattached\r\n'),
+      );
       socket.on('error', () => {}).resume();
     };
     const owner = await listenOnLocalEndpoint(directory, accept, () => false);

@@ -28,6 +28,8 @@ import { registerHandle } from '../restart/open-handles.js';
 import { hasSharedNode, type NodeReference, referenceNode, startHoldingLock } from '../shared-nodes.js';
 import { PinnedStore } from './pinned-store.js';
 
+/** The node sends this back. A PING would show a process of 0.9, and keep the level (`api/shared-directory.ts`). */
+const GREETING = '$8\r\nattached\r\n';
 const POLL_MS = 20;
 /**
  * Trying the lock runs a command, so it is rare while the lock file names a live process. It is still needed, because the owner
@@ -73,11 +75,11 @@ function ping(route: SocketRoute, timeoutMs: number, signal: AbortSignal): Promi
       resolve(new Error('it does not respond'));
     });
     socket.once('data', (reply) => {
-      const text = String(reply).trim();
-      resolve(text === '+PONG' ? socket.setTimeout(0) : new Error(text));
-      if (text !== '+PONG') socket.destroy();
+      const text = String(reply);
+      resolve(text === GREETING ? socket.setTimeout(0) : new Error(text.trim()));
+      if (text !== GREETING) socket.destroy();
     });
-    socket.write('*1\r\n$4\r\nPING\r\n');
+    socket.write(`*2\r\n$4\r\nECHO\r\n${GREETING}`);
   });
 }
 

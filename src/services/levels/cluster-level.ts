@@ -59,6 +59,8 @@ export interface LevelStatus {
   getRelease(node: NodeId): Release | undefined;
   /** Raises the level to the highest that all nodes support. Rejects with UPDATE_INCOMPLETE while some node is older, down or fails the others' proofs. */
   raise(): Promise<RaisedLevel>;
+  /** Keeps the level from rising by itself while the condition holds. */
+  keepWhile(isNeeded: () => boolean): void;
 }
 
 export class ClusterLevel implements LevelStatus {
@@ -70,6 +72,7 @@ export class ClusterLevel implements LevelStatus {
   /** The monotonic time until which this node wants the level to stay. Infinite if only an operator raises it. */
   readonly #keepsUntilMs: number;
   #nextPollMs = 0;
+  #isLevelNeeded = (): boolean => false;
 
   constructor(parts: ClusterLevelParts, lifecycle: Readiness, cluster: NodeConfiguration['cluster']) {
     this.#parts = parts;
@@ -89,9 +92,15 @@ export class ClusterLevel implements LevelStatus {
     const { clock, level } = this.#parts;
     const isHeldUp =
       level.isBelowRelease &&
-      (this.#lifecycle.notServing !== undefined || this.#lifecycle.readinessReasons().length > 0);
+      (this.#lifecycle.notServing !== undefined ||
+        this.#lifecycle.readinessReasons().length > 0 ||
+        this.#isLevelNeeded());
     const keepsLevelMs = Math.max(this.#keepsUntilMs - clock.monotonicMs(), isHeldUp ? POLL_INTERVAL_MS : 0);
     return { ...level.release, keepsLevelMs };
+  }
+
+  keepWhile(isNeeded: () => boolean): void {
+    this.#isLevelNeeded = isNeeded;
   }
 
   getRelease(node: NodeId): Release | undefined {

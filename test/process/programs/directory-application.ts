@@ -13,7 +13,10 @@ const DAY_MS = 86_400_000;
 
 const [folder = '', directory = '', version, sharing] = process.argv.slice(2);
 const { open } = (await import(pathToFileURL(join(folder, 'dist/src/index.js')).href)) as typeof Quoin;
-const store = await open(directory, { shared: sharing === 'shared', timeoutMs: 240_000 });
+const shared = sharing === 'shared';
+// An application that is alone with its directory keeps the level for a rollback, as the manual says.
+const cluster = shared ? {} : { raiseLevelAfter: 'never' };
+const store = await open(directory, { shared, cluster, timeoutMs: 240_000 });
 const bucket = store.bucket();
 
 const User = z.object({ name: z.string(), email: z.string() });

@@ -1,9 +1,13 @@
 /** A directory with tables and jobs moves between applications of the last release and of this build. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { startProcess } from '../../../bench/support/processes.js';
 import { LAST_RELEASE, unpackRelease } from '../../../bench/support/releases.js';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
+import { DEFAULT_RAISE_LEVEL_AFTER_MS } from '../../../src/config/types.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { buildProgram } from '../../support/processes/program.js';
 import { createTestDirectory } from '../../support/test-directory.js';
@@ -28,6 +32,8 @@ async function prepareDirectory() {
         const reply = await Promise.race([replied, child.exited]);
         return typeof reply === 'string' ? JSON.parse(reply) : expect.fail(child.output());
       },
+      readLevel: () =>
+        (JSON.parse(readFileSync(join(root, 'data/node.json'), 'utf8')) as { level: number }).level,
       kill: () => child.stop('SIGKILL'),
       async close(): Promise<void> {
         child.write('close\n');
@@ -67,7 +73,7 @@ test('an upgrade and a rollback after kills keep all rows, indexes and jobs, and
   await last.close();
 });
 
-test('processes of both releases share a directory, and each release takes it over from the other', async () => {
+test('both releases share a directory and take it over from each other, and its level rises when the earlier one has left', async () => {
   const start = await prepareDirectory();
   const owner = await start('earlier', 2, 'shared');
   await expect(start('next', 2)).rejects.toThrow('DIRECTORY_IN_USE');
@@ -80,8 +86,14 @@ test('processes of both releases share a directory, and each release takes it ov
   await expect(start('earlier', 2)).rejects.toThrow('DIRECTORY_IN_USE');
   const earlier = await start('earlier', 2, 'shared');
   await earlier.call('add cy');
+  await delay(DEFAULT_RAISE_LEVEL_AFTER_MS + 2000);
+  expect(next.readLevel()).toBe(HIGHEST_LEVEL - 1);
   await next.close();
   expect(await earlier.call('list')).toEqual(toListing('ada', 'bob', 'cy'));
   expect(await earlier.call('work')).toEqual(['ada', 'bob', 'cy']);
+
+  const last = [await start('next', 2, 'shared'), await start('next', 2, 'shared')];
   await earlier.close();
+  await expect.poll(() => last[0]!.readLevel(), { timeout: TIMEOUT_MS, interval: 200 }).toBe(HIGHEST_LEVEL);
+  for (const application of last) await application.close();
 });

@@ -215,7 +215,7 @@ function createAdmin(node: FakeNode): AdminApi {
         return meter.progress;
       },
     },
-    level: { raise: async () => ({ level: store.level, levelBefore: store.level }) },
+    level: { raise: async () => ({ level: store.level, levelBefore: store.level }), keepWhile: () => {} },
     shards: { reshard: async () => throwNotSupported() },
     failovers: { getPrimary: () => undefined, order: async () => throwNotSupported() },
     backups: { make: throwNotSupported, running: [] },
