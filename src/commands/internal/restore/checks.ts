@@ -34,7 +34,7 @@ export interface WriteTerms {
   readonly expiresAtMs: number;
 }
 
-/** Parses `run KEEP|OVERWRITE unix-time-milliseconds`, which begin at `at`. */
+/** Parses `run (KEEP|OVERWRITE) unix-time-milliseconds`, which begin at `at`. */
 export function parseWriteTerms(args: readonly Buffer[], at: number): WriteTerms | undefined {
   const runId = parseCount(args[at]);
   const overwrites = isKeyword(args[at + 1]!, 'OVERWRITE');

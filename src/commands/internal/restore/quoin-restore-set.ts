@@ -1,5 +1,5 @@
 /**
- * QUOIN.RESTORESET key value run KEEP|OVERWRITE unix-time-milliseconds -> OK
+ * QUOIN.RESTORESET key value run (KEEP|OVERWRITE) unix-time-milliseconds -> OK
  *
  * Writes a string for a run of a restore (`quoin-restore-run.ts`). A time of 0 means that it never expires. With KEEP, a key that
  * exists stays as it is, and the command fails if its value is another one.
@@ -45,7 +45,7 @@ export const quoinRestoreSet: CommandDefinition = defineCommand({
   since: '0.10.0',
   rightsCategories: ['dangerous'],
   summary: 'Writes a string from a backup, unless a later run of a restore has begun.',
-  syntax: 'key value run KEEP|OVERWRITE unix-time-milliseconds',
+  syntax: 'key value run (KEEP|OVERWRITE) unix-time-milliseconds',
   complexity: 'O(1), or O(N) for N bytes that are compared',
   valueAfterKey: 1,
   inEventualBuckets: 'read-modify-write',

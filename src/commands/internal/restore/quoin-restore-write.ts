@@ -1,5 +1,5 @@
 /**
- * QUOIN.RESTOREWRITE key run KEEP|OVERWRITE unix-time-milliseconds operation [argument ...] -> OK
+ * QUOIN.RESTOREWRITE key run (KEEP|OVERWRITE) unix-time-milliseconds operation [argument ...] -> OK
  *
  * Every write of a run of a restore (`quoin-restore-run.ts`) other than that of a string. The operations:
  *
@@ -203,7 +203,7 @@ export const quoinRestoreWrite: CommandDefinition = defineCommand({
   since: '0.10.0',
   rightsCategories: ['dangerous'],
   summary: 'Writes a collection from a backup, or a part of one, unless a later run of a restore has begun.',
-  syntax: 'key run KEEP|OVERWRITE unix-time-milliseconds operation [argument ...]',
+  syntax: 'key run (KEEP|OVERWRITE) unix-time-milliseconds operation [argument ...]',
   complexity: 'O(N) for the N elements of a dump, otherwise O(1)',
   inEventualBuckets: 'collection',
   mayGrow: (args) => findOperation(args) !== END,
