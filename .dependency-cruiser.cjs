@@ -56,8 +56,8 @@ const PUBLIC_FILES = {
     arity command-keys command-levels cursor definition key-use noted-events registry shapes internal/(chunks
     condition locks quoin-atomic quoin-check-range quoin-count-keys quoin-delete quoin-get quoin-list quoin-put quoin-read-index
     quoin-range quoin-size quoin-version quoin-watch range-page range-query transaction)
-    internal/buckets/(quoin-deny quoin-evict quoin-expire quoin-remove-all) internal/scripts/* keys/(copy dbsize
-    exists expire flushall flushdb memory-usage type) stream/(events quoin-take-jobs xadd) string/(get getdel incrby)`,
+    internal/buckets/(quoin-deny quoin-evict quoin-expire quoin-remove-all) internal/restore/checks internal/scripts/*
+    keys/(copy dbsize exists expire flushall flushdb memory-usage type) stream/(events quoin-take-jobs xadd) string/(get getdel incrby)`,
   store: `
     buckets/bucket-key-space eventual/(bucket-bounds commands hint-store metadata-codec quorum-store
     repair-contents) expiry/(retention times-of-day) feed/(change-codec change-feed change-history history-budget
