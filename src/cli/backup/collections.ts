@@ -109,9 +109,11 @@ export class CollectionWriter {
     const counts = { found: 0, live: 0 };
     const commands: CommandArgv[] = [];
     let sizeBytes = 0;
+    let sentCount = 0;
     let isLarge = false;
     for (const [name, value] of this.#selectElements(group, collection, id, counts)) {
       commands.push(toElementCommand(target.run, key, name, value));
+      sentCount++;
       sizeBytes += key.length + name.length + value.length;
       if (this.#writer.limit.computeShare(commands.length, sizeBytes) < PIPELINE_SHARE) continue;
       if (!isLarge) await writeRestoreMarker(this.#commands, target, { key, id });
@@ -124,7 +126,7 @@ export class CollectionWriter {
       return { isWritten: false, foundCount: counts.found };
     if (isLarge) await this.#writer.finish();
     const stored = encodeMetadata({ ...collection, id, count: counts.live });
-    commands.push(toCollectionCommand(target.run, { key, value: stored, expiresAtMs }));
+    commands.push(toCollectionCommand(target.run, { key, value: stored, expiresAtMs }, sentCount));
     await this.#writer.write(target.name, commands);
     if (isLarge) {
       await this.#writer.finish();

@@ -79,9 +79,13 @@ export function toElementCommand(run: Run, key: Buffer, name: Buffer, value: Buf
   return ['QUOIN.PLACE', key, name, value, '0'];
 }
 
-/** The record's value is the metadata. */
-export function toCollectionCommand(run: Run, { key, value, expiresAtMs }: KeyValue): CommandArgv {
-  if (run !== undefined) return toRunWrite(run, key, expiresAtMs, 'COLLECTION', value);
+/** The record's value is the metadata. `sentCount` is the number of its commands from `toElementCommand`. */
+export function toCollectionCommand(
+  run: Run,
+  { key, value, expiresAtMs }: KeyValue,
+  sentCount: number,
+): CommandArgv {
+  if (run !== undefined) return toRunWrite(run, key, expiresAtMs, 'COLLECTION', value, String(sentCount));
   return ['QUOIN.PLACE', key, NOTHING, value, String(expiresAtMs)];
 }
 

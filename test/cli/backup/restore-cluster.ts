@@ -118,8 +118,12 @@ class ClusterCommands extends Commands {
     return new ClusterCommands(this.#cluster, bucket);
   }
 
-  #run([name, ...words]: CommandArgv): Reply {
-    const reply = this.#cluster.run(this.#bucket, String(name), ...words.map((word) => Buffer.from(word)));
+  #send([name, ...words]: CommandArgv): Reply {
+    return this.#cluster.run(this.#bucket, String(name), ...words.map((word) => Buffer.from(word)));
+  }
+
+  #run(words: CommandArgv): Reply {
+    const reply = this.#send(words);
     if (reply instanceof ErrorReply) throw new QuoinError(reply.code, reply.text);
     return reply;
   }
@@ -141,13 +145,18 @@ class ClusterCommands extends Commands {
     const { random, store } = this.#cluster;
     for (let waits = random.integer(4); waits > 0; waits--) await Promise.resolve();
     if (this.#cluster.pipelinesLeft-- <= 0) throw new QuoinError('UNREACHABLE', 'the connection was closed');
-    for (let sends = random.integer(5) === 0 ? 2 : 1; sends > 0; sends--)
+    for (let sends = random.integer(5) === 0 ? 2 : 1; sends > 0; sends--) {
+      // A rejected command does not stop its pipeline.
+      let rejection: ErrorReply | undefined;
       for (const words of commands) {
-        this.#run(words);
+        const reply = this.#send(words);
+        if (reply instanceof ErrorReply) rejection ??= reply;
         if (random.integer(commands.length) >= 2) continue;
         store.nowMs += random.integer(1000);
         removeLeftOvers(store);
       }
+      if (rejection !== undefined) throw new QuoinError(rejection.code, rejection.text);
+    }
   }
 }
 

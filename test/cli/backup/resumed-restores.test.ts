@@ -2,11 +2,12 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { changeLimits } from '../../../sim/limits.js';
-import { QuoinError } from '../../../src/base/errors.js';
+import { type ErrorCode, QuoinError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { RESTORE_MARK_KEY } from '../../../src/base/restore-mark.js';
 import { abandonRestore } from '../../../src/cli/backup/abandon.js';
 import { type RestoreOptions, restoreFile } from '../../../src/cli/backup/restoring.js';
+import { ErrorReply } from '../../../src/keyspace/reply.js';
 import { RestoreRuns } from '../../../src/store/machine/restore-runs.js';
 import { elementCount, removeLeftOvers } from '../../support/elements.js';
 import { plain, TestMachine, type Word } from '../../support/nodes/test-machine.js';
@@ -83,6 +84,16 @@ async function interrupt(stopsAt = isEnd, options: Partial<RestoreOptions> = {})
   return sent;
 }
 
+/** Rejects the first element of a restore, as a full bucket or a failover does, while the rest of its pipeline is executed. */
+function rejectFirstElement(code: ErrorCode): void {
+  const run = cluster.run.bind(cluster);
+  const spy = vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) => {
+    if (name !== 'QUOIN.PLACE' && String(words[4]) !== 'ELEMENT') return run(bucket, name, ...words);
+    spy.mockRestore();
+    return ErrorReply.of(code, 'the element was not written');
+  });
+}
+
 /** Fails if the target has elements that no key owns. */
 function expectNoLeftOvers(): void {
   for (const key of target('keys', '*') as Buffer[]) target('del', key);
@@ -127,6 +138,29 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     expect(target('del', 'added')).toBe(1);
     expect(readEverything(target)).toEqual(readEverything(source));
     expectNoLeftOvers();
+  });
+
+  test('a collection is complete although one of its elements had to be sent again', async () => {
+    rejectFirstElement('OVERLOADED');
+    await restore();
+    expect(readEverything(target)).toEqual(readEverything(source));
+  });
+
+  test('a resume completes a collection whose element has found no space', async () => {
+    rejectFirstElement('OUT_OF_MEMORY');
+    await expect(restore()).rejects.toMatchObject({ code: 'OUT_OF_MEMORY' });
+    await restore();
+    expect(readEverything(target)).toEqual(readEverything(source));
+  });
+
+  test('a resume stops at a collection that a restore at level 5 has left incomplete', async () => {
+    cluster.store.level = 5;
+    rejectFirstElement('OUT_OF_MEMORY');
+    await expect(restore()).rejects.toMatchObject({ code: 'OUT_OF_MEMORY' });
+    cluster.store.level = 6;
+    await expect(restore()).rejects.toMatchObject({ code: 'BUCKET_NOT_EMPTY' });
+    await restore({ overwrites: true });
+    expect(readEverything(target)).toEqual(readEverything(source));
   });
 
   test('a resume keeps later expiry times, and later writes to a large collection that it has restored', async () => {

@@ -3,16 +3,17 @@
  *
  * Every write of a run of a restore (`quoin-restore-run.ts`) other than that of a string. The operations:
  *
- *   DUMP payload          writes a small collection, as RESTORE does
- *   ELEMENT name value    writes an element of a collection that is not visible yet, as QUOIN.PLACE does
- *   COLLECTION metadata   makes those elements the value of the key
- *   FIELD name hash       sets the expiry time of a hash field, if it has none and its value still has this hash
- *   DISCARD id            removes the elements of a collection that was never completed
- *   END                   removes the key, and the fence of the restore
+ *   DUMP payload                writes a small collection, as RESTORE does
+ *   ELEMENT name value          writes an element of a collection that is not visible yet, as QUOIN.PLACE does
+ *   COLLECTION metadata count   makes those elements the value of the key, if all `count` of them have been written
+ *   FIELD name hash             sets the expiry time of a hash field, if it has none and its value still has this hash
+ *   DISCARD id                  removes the elements of a collection that was never completed
+ *   END                         removes the key, and the fence of the restore
  *
- * With KEEP, a key that exists stays as it is. The command then fails unless the key equals the payload, or is a collection with a
- * restored id. The bucket was empty when the restore began, so an earlier run has written that collection completely.
+ * With KEEP, a key that exists stays as it is. The command then fails unless the key equals the payload, or is a complete
+ * collection with a restored id. The bucket was empty when the restore began, so an earlier run has written that collection.
  */
+import { SPREAD } from '../../../base/key-mapping.js';
 import { RESTORE_RUNS_LEVEL } from '../../../base/restore-mark.js';
 import { hash32 } from '../../../base/slots.js';
 import { encodeInteger, parseCount, SYNTAX_ERROR } from '../../../keyspace/arguments.js';
@@ -20,9 +21,12 @@ import {
   type CollectionId,
   ID_BYTES,
   isRestoredId,
+  sectionPrefix,
   toPlacedRemovalMarker,
 } from '../../../keyspace/element-keys.js';
 import { ErrorReply, OK, type Reply } from '../../../keyspace/reply.js';
+import { NO_COLLECTIONS } from '../../../types/collections/command-rejection.js';
+import { findMiscount } from '../../../types/collections/recount.js';
 import { decodeMetadata } from '../../../types/collections/stored-value.js';
 import { decodeDump, encodeDump } from '../../../types/dump/dump.js';
 import { estimateDump } from '../../../types/dump/dump-estimate.js';
@@ -45,6 +49,11 @@ const NEVER = encodeInteger(0);
 const LONG_AGO = encodeInteger(1);
 const REPLACING = ['REPLACE', 'ABSTTL'].map((word) => Buffer.from(word));
 const ONE_FIELD_WITHOUT_EXPIRY = ['NX', 'FIELDS', '1'].map((word) => Buffer.from(word));
+const END_OF_SECTIONS = 255;
+const ELEMENTS_MISSING = ErrorReply.of(
+  'CONDITION_FAILED',
+  'some elements of a collection were rejected or removed, so it was not restored',
+);
 
 interface Write {
   readonly key: Buffer;
@@ -117,15 +126,29 @@ function discard(context: ExecutionContext, key: Buffer, id: CollectionId): Repl
   return quoinPlace.execute(context, [key, toPlacedRemovalMarker(id), NOTHING, LONG_AGO]);
 }
 
-function writeCollection(context: ExecutionContext, { key, terms, expiry, first: stored }: Write): Reply {
+function countWrittenElements({ keyspace }: ExecutionContext, key: Buffer, id: CollectionId): number {
+  const elements = keyspace.openElements?.();
+  if (elements === undefined) throw NO_COLLECTIONS;
+  const slot = (keyspace.keyMapping ?? SPREAD).computeSlot(key);
+  const findStart = (section: number): number => elements.findRank(sectionPrefix(slot, id, section));
+  return findStart(END_OF_SECTIONS) - findStart(0);
+}
+
+function writeCollection(context: ExecutionContext, write: Write): Reply {
+  const { key, terms, expiry, first: stored, second: count } = write;
+  const { keyspace } = context;
   const id = decodeMetadata(stored)!.id!;
   const heldId = findId(context, key);
   if (heldId?.equals(id) === true) return OK;
-  if (terms.overwrites) context.keyspace.remove(key);
-  if (context.keyspace.find(key) === undefined)
-    return quoinPlace.execute(context, [key, NOTHING, stored, expiry]);
+  // A pipeline goes on after a rejected element. The others stay, because the pipeline may be sent again.
+  if (countWrittenElements(context, key, id) !== parseCount(count)) return ELEMENTS_MISSING;
+  if (terms.overwrites) keyspace.remove(key);
+  if (keyspace.find(key) === undefined) return quoinPlace.execute(context, [key, NOTHING, stored, expiry]);
   discard(context, key, id);
-  return heldId !== undefined && isRestoredId(heldId) ? OK : keyDiffers(context, key);
+  // Below level 6, a restore has written the metadata also after a rejected element.
+  const isRestored =
+    heldId !== undefined && isRestoredId(heldId) && findMiscount(keyspace, key) === undefined;
+  return isRestored ? OK : keyDiffers(context, key);
 }
 
 function expireField(context: ExecutionContext, { key, expiry, first: field, second: hash }: Write): Reply {
@@ -159,10 +182,12 @@ const OPERATIONS: ReadonlyMap<string, Operation> = new Map<string, Operation>([
   [
     'COLLECTION',
     {
-      argumentCount: 1,
-      validate: ({ key, first, expiry }) =>
+      argumentCount: 2,
+      validate: ({ key, first, second, expiry }) =>
         quoinPlace.validate?.([key, NOTHING, first, expiry]) ??
-        (decodeMetadata(first)?.id === undefined ? SYNTAX_ERROR : undefined),
+        (decodeMetadata(first)?.id === undefined || parseCount(second) === undefined
+          ? SYNTAX_ERROR
+          : undefined),
       execute: writeCollection,
     },
   ],
