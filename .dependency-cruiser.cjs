@@ -77,7 +77,7 @@ const PUBLIC_FILES = {
     busy-notices checkpointer client-clock condition-waiter disk-space-status disk-watch driver group-note
     read-position readiness-reason reply-collector request runtime script-watch starvation log/(data-replica-host group-status
     log-groups log-protocol protocols raft-protocol replicated-logs) log/primary/primary-protocol log/primary/failover/(failovers host
-    shard-epochs) log/leadership/(leaders member-ids) log/migration/(migration-rounds migration-throttle) log/replica/(data-replica pending replica
+    shard-epochs) log/leadership/(leaders leadership-transfer member-ids) log/migration/(migration-rounds migration-throttle) log/replica/(data-replica pending replica
     replica-host) log/replica/writes/(log-buckets restore-fence) log/set-aside/types log/transfer/(log-exchange snapshot-records spool spool-directory)
     quorum/(eventual-buckets journal settings slot-reading statistics)`,
   topology: `

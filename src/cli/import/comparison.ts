@@ -1,7 +1,7 @@
 /** Compares a running source with Quoin, key by key. */
 import { LIMITS } from '../../base/limits.js';
 import { EMPTY } from '../../keyspace/arguments.js';
-import { readFingerprints } from '../redis/file-comparison.js';
+import { fetchFingerprints } from '../redis/file-comparison.js';
 import { type Difference, type Fingerprint, findDifference } from '../redis/fingerprint.js';
 import { KeyReader } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
@@ -56,7 +56,7 @@ export async function compareKeys(
 ): Promise<DifferingKey[]> {
   const readable = keys.map((key) => (key.length > LIMITS.maxKeyBytes ? EMPTY : key));
   const copies =
-    destination === undefined ? [] : await readFingerprints(quoin, destination.name, readable, nowMs);
+    destination === undefined ? [] : await fetchFingerprints(quoin, destination.name, readable, nowMs);
   return keys.flatMap((key, at) => {
     const expected = fingerprints[at];
     const copy = readable[at] === key ? copies[at] : undefined;
@@ -116,7 +116,7 @@ export class LiveComparison {
     for (const [index, master] of this.masters.entries()) {
       const keys = anyKeys.filter((key) => this.#source.findMaster(key) === index);
       const nowMs = Date.now();
-      const fingerprints = await readFingerprints(master, String(database), keys, nowMs);
+      const fingerprints = await fetchFingerprints(master, String(database), keys, nowMs);
       differing.push(await compareKeys(this.#quoin, destination, { database, keys, fingerprints, nowMs }));
     }
     return differing.flat();

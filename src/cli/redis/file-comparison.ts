@@ -22,7 +22,7 @@ interface Page {
   readonly nowMs: number;
 }
 
-export async function readFingerprints(
+export async function fetchFingerprints(
   reader: KeyReader,
   database: string,
   keys: readonly Buffer[],
@@ -61,7 +61,7 @@ export async function* compareFile(
   compared: ComparedDatabase,
 ): AsyncGenerator<{ readonly key: Buffer; readonly difference: Difference }, void, undefined> {
   for await (const { keys, fingerprints, nowMs } of listPages(file, compared)) {
-    const held = await readFingerprints(compared.server, compared.selected, keys, nowMs);
+    const held = await fetchFingerprints(compared.server, compared.selected, keys, nowMs);
     for (const [at, key] of keys.entries()) {
       const difference = findDifference(fingerprints[at], held[at]);
       if (difference !== undefined) yield { key, difference };

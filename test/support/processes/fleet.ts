@@ -35,7 +35,7 @@ const ASK_EVERY_MS = 200;
 const SPREAD_DEFAULT_BUCKET = { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' };
 const OUTPUT_KEPT_BYTES = 256 * 1024;
 /** The secret of a fleet. Its nodes get it as a variable, which earlier releases ignore. */
-export const FLEET_SECRET = 'the-secret-of-a-test-fleet';
+const FLEET_SECRET = 'the-secret-of-a-test-fleet';
 
 export interface Exit {
   readonly code: number | null;

@@ -65,7 +65,7 @@ export class WriteDrain {
       // A node that has handed over may have done so because it is slow, so it gets more time than a leader.
       if (Math.min(waitedMs, node.status.isolation.measureSilence(id)) - lateMs >= 2 * minStallMs)
         return true;
-      if (!this.#isDrained(id, nowMs) && this.#measureStandstill(id) < timeoutMs) return false;
+      if (!this.#isDrained(id, nowMs) && this.#measureStallMs(id) < timeoutMs) return false;
     }
     const others = includesOthers ? this.#peers.listConnected().filter((other) => other !== id) : [];
     const awaited = others.filter((other) => {
@@ -75,7 +75,7 @@ export class WriteDrain {
       if (waitedMs < limitMs) return true;
       if (!this.#peers.masters.has(other)) return false;
       const silentMs = node.status.isolation.measureSilence(other) - lateMs;
-      return silentMs < limitMs && this.#measureStandstill(other) < OTHERS_TIMEOUT_MS;
+      return silentMs < limitMs && this.#measureStallMs(other) < OTHERS_TIMEOUT_MS;
     });
     return awaited.length === 0;
   }
@@ -89,7 +89,7 @@ export class WriteDrain {
   }
 
   /** Returns for how long a node has responded without progress. The time in which it is too busy to respond does not count. */
-  #measureStandstill(node: string): number {
+  #measureStallMs(node: string): number {
     const response = this.#responses.get(node);
     return response === undefined ? 0 : response.sentAtMs - response.progressAtMs;
   }

@@ -1,13 +1,13 @@
 /** A retry in a session that its group has forgotten is rejected, and the session's next write runs. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { changeLimits } from '../../sim/limits.js';
-import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
-import { LIMITS } from '../../src/base/limits.js';
-import type { Reply } from '../../src/keyspace/reply.js';
-import { BatchBuilder } from '../../src/store/machine/batch.js';
-import { MAX_FORGOTTEN_SESSIONS } from '../../src/store/sessions/forgotten-sessions.js';
-import { SessionTable } from '../../src/store/sessions/sessions.js';
-import { bytes, command, TestMachine } from '../support/nodes/test-machine.js';
+import { changeLimits } from '../../../sim/limits.js';
+import { ByteReader, ByteWriter } from '../../../src/base/encoding/bytes.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import type { Reply } from '../../../src/keyspace/reply.js';
+import { BatchBuilder } from '../../../src/store/machine/batch.js';
+import { MAX_FORGOTTEN_SESSIONS } from '../../../src/store/sessions/forgotten-sessions.js';
+import { SessionTable } from '../../../src/store/sessions/sessions.js';
+import { bytes, command, TestMachine } from '../../support/nodes/test-machine.js';
 
 const UNKNOWN = { code: 'OUTCOME_UNKNOWN' };
 const HOUR_MS = LIMITS.sessionIdleMs;
