@@ -8,6 +8,8 @@ import { PeerOutbox } from './outbox.js';
 
 /** The interval after which a hello is repeated on a new link, since it may be lost or the other side may not have been ready. */
 const REPEAT_MS = 1000;
+/** An open link needs two round trips for the proofs, one for the hellos and one for the map. The fifth is a margin. */
+const ROUND_TRIPS = 5;
 
 export interface IntroductionsHost {
   readonly env: Env;
@@ -125,9 +127,22 @@ export class Introductions {
     const { env } = this.#host;
     const isCurrent = (): boolean =>
       this.#introductions.get(address) === introduction && introduction.link === link;
+    const repeatAfter = (delayMs: number): void => {
+      introduction.timer?.cancel();
+      introduction.timer = env.clock.setTimer(delayMs, () => {
+        if (!isCurrent()) return;
+        introduction.link = undefined;
+        link.close();
+        this.#dial(address, introduction);
+      });
+    };
+    const dialledAtMs = env.clock.monotonicMs();
     const outbox = new PeerOutbox(() => this.#host.header());
     const link = env.network.dial(address, {
       onOpen: () => {
+        // Opening takes at least one round trip. A distant node would otherwise be given up each time before it can respond.
+        const openingMs = env.clock.monotonicMs() - dialledAtMs;
+        if ((1 + ROUND_TRIPS) * openingMs > REPEAT_MS) repeatAfter(ROUND_TRIPS * openingMs);
         introduction.outcome = undefined;
         this.#reached.add(address);
         this.#greet(outbox, link);
@@ -145,12 +160,6 @@ export class Introductions {
       },
     });
     introduction.link = link;
-    introduction.timer?.cancel();
-    introduction.timer = env.clock.setTimer(REPEAT_MS, () => {
-      if (!isCurrent()) return;
-      introduction.link = undefined;
-      link.close();
-      this.#dial(address, introduction);
-    });
+    repeatAfter(REPEAT_MS);
   }
 }

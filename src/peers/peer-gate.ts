@@ -6,7 +6,7 @@
  * - a node with a secret offers its proof on each link without a certificate, whether or not one is demanded. So no link has to be
  *   opened again when the cluster gets its first user or reaches level 6;
  * - where a proof is demanded, only a member of the map is excused, only below level 6, and only in frames below that level. A
- *   caller must name the member's incarnation, which a node shows only to its peers. A node without a map excuses no peer.
+ *   caller must name the member's incarnation, which only peers and logged-in clients learn. A node without a map excuses no peer.
  */
 import { getLevel } from '../base/levels.js';
 import type { ClusterMap } from '../cluster/map.js';
@@ -76,7 +76,10 @@ export class PeerGate implements Network, ProofPolicy {
     const { from, incarnation } = header;
     if (!this.#excusesMembers(map) || getLevel(header) >= PROOF_LEVEL || from === this.#host.self)
       return false;
-    return map.nodes.some((node) => node.id === from && node.incarnation === incarnation);
+    // A shard that has been added has no incarnation until it has started.
+    return (
+      incarnation !== '' && map.nodes.some((node) => node.id === from && node.incarnation === incarnation)
+    );
   }
 
   #isDemanded(map: ClusterMap | undefined): boolean {

@@ -1,17 +1,20 @@
 /** Peers prove `cluster.secret` to each other: newcomers, members, and a cluster on its way to level 6. */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { SimulatedFabric } from '../../sim/env/network.js';
+import { CALM_NETWORK } from '../../sim/env/network-faults.js';
 import { patchMethod } from '../../sim/patch.js';
 import { OPEN_USER } from '../../src/access/user.js';
 import { ByteWriter } from '../../src/base/encoding/bytes.js';
 import { THIS_RELEASE } from '../../src/base/levels.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
+import type { ClusterMap } from '../../src/cluster/map.js';
 import type { Link, LinkEvents } from '../../src/env/env.js';
 import { isProofFrame } from '../../src/env/proving-link.js';
 import type { Node } from '../../src/node/node.js';
 import { PeerListener } from '../../src/node/peer-listener.js';
 import { beginMessage, encodeFrameHeader, endMessage, MESSAGE } from '../../src/peers/frame.js';
 import { encodeHello } from '../../src/peers/hello.js';
+import { PeerGate } from '../../src/peers/peer-gate.js';
 import { CLUSTER_SECRET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../support/nodes/shards.js';
 
@@ -187,6 +190,14 @@ describe('a newcomer', () => {
     await cluster.restart(3);
   });
 
+  test('joins over a link with a round trip of 400 ms', async () => {
+    const cluster = await new Cluster({ topology: 'chord', placement: 'ring' }).form();
+    cluster.world.fabric.faults = { ...CALM_NETWORK, minimumLatencyMs: 200 };
+    const newcomer = await cluster.start(3);
+    await cluster.world.pass(10_000);
+    expect(newcomer.status.map()?.nodes).toHaveLength(4);
+  });
+
   test('takes no map from a cluster that proves nothing', async () => {
     const cluster = await new Cluster().form({ secrets: [], trustedNetwork: true });
     const newcomer = await cluster.start(3);
@@ -210,6 +221,26 @@ describe('a caller that says that it runs 0.9', () => {
     expect((await cluster.call([cluster.askForMap()])).frames).toHaveLength(1);
     for (const frame of [cluster.askForMap('0123456789abcdef'), cluster.askForMap(undefined, 6)])
       expect(await cluster.call([frame])).toEqual({ frames: [], isClosed: true });
+  });
+
+  test('gets nothing in the name of a shard that has been added and has not started yet', () => {
+    const map = { level: 5, nodes: [{ id: 'n2', incarnation: '' }] } as unknown as ClusterMap;
+    const credentials = {
+      secrets: [CLUSTER_SECRET],
+      isTrusted: false,
+      isExposed: true,
+      hasCertificate: false,
+    };
+    const gate = new PeerGate({
+      env: new NodeWorld('proofs', 1).machines[0]!.start().env,
+      self: 'n1',
+      access: { credentials, hasConfiguredUsers: false, getMap: () => map },
+      getLevel: () => 5,
+      onRefused: () => {},
+    });
+    const writer = new ByteWriter(64);
+    encodeFrameHeader(writer, { clusterTag: 0, from: 'n2', boot: '', incarnation: '', epoch: 0, level: 5 });
+    expect(gate.mayReceive(writer.take())).toBe(false);
   });
 
   test('gets nothing at level 6', async () => {
