@@ -15,10 +15,16 @@ const PLACEHOLDER =
   /^(\$[A-Z_][A-Z\d_]*|\$\(.+\)|\{\{.+\}\}|%[A-Z_][A-Z\d_]*%|undefined)$|\$\{\w+(:?[-?].*)?\}/;
 
 /** Commas separate secrets. A generated password may have a comma too, so a text that would give a short part stays whole. */
-function splitSecrets(text: string): string[] {
+function splitLine(text: string): string[] {
   const parts = text.split(',').filter((part) => part.trim() !== '');
   const isList = parts.every((part) => part.trim().length >= MIN_LENGTH || PLACEHOLDER.test(part.trim()));
   return isList && parts.length > 0 ? parts : [text];
+}
+
+/** Returns the secrets in a variable or a file. A variable may be filled from a file, so both are read alike. */
+export function splitSecrets(text: string): string[] {
+  const secrets = text.split('\n').flatMap(splitLine);
+  return secrets.flatMap((secret) => secret.trim() || []);
 }
 
 function checkSecret(secret: string): string | undefined {
@@ -33,7 +39,9 @@ function checkSecret(secret: string): string | undefined {
 export const clusterSecretSetting = z
   .union([z.string(), z.array(z.string())], { error: () => 'must be a text or a list of texts' })
   .transform((value, context) => {
-    const secrets = (typeof value === 'string' ? splitSecrets(value) : value).map((one) => one.trim());
+    const listed = typeof value === 'string' ? splitSecrets(value) : value.map((one) => one.trim());
+    // A blank text is too short, while an empty list means none.
+    const secrets = typeof value === 'string' && listed.length === 0 ? [''] : listed;
     const problems = new Set(secrets.flatMap((secret) => checkSecret(secret) ?? []));
     if (typeof value === 'string' && /^\[.*,.*\]$/.test(value.trim()))
       problems.add('is a text here, so write its secrets with commas and without brackets');

@@ -24,6 +24,7 @@ describe('cluster.secret', () => {
     [NEW, [NEW]],
     [`${NEW}\n`, [NEW]],
     [`${NEW}, ${OLD}`, [NEW, OLD]],
+    [`${NEW}\n${OLD}\n`, [NEW, OLD]],
     [
       [NEW, OLD],
       [NEW, OLD],
@@ -109,6 +110,18 @@ describe('a cluster on one machine', () => {
   test('a configured secret is used instead of the file', async () => {
     const { nodes } = await up();
     expect(load(nodes[0]!.configurationPath, `cluster.secret=${NEW}`).cluster.secrets).toEqual([NEW]);
+  });
+
+  test('a node that moves to TLS keeps the secret for the peers that have no certificate yet', async () => {
+    const path = (await up()).nodes[0]!.configurationPath;
+    const tls = 'security.tls={ cert: n1.crt, key: n1.key, ca: ca.crt, optional: true }';
+    expect(load(path, tls).cluster.secrets).toEqual(load(path).cluster.secrets);
+  });
+
+  test('commas separate the secrets of a file as they do in the variable', async () => {
+    const path = (await up()).nodes[0]!.configurationPath;
+    writeFileSync(join(directory, 'cluster.secret'), `${OLD},${NEW}\n`);
+    expect(load(path).cluster.secrets).toEqual([OLD, NEW]);
   });
 
   test('an emptied file stops the start', async () => {

@@ -10,7 +10,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, linkSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
-import type { NodeConfiguration } from '../../config/types.js';
+import { type NodeConfiguration, splitSecrets } from '../../config/index.js';
 import { diskError } from '../../env/real/disk-errors.js';
 import { makeOwnedDirectory, replaceWithDraft, writeDurableFile } from '../../env/real/permissions.js';
 import { readWholeFile } from '../../env/real/platform/busy-files.js';
@@ -25,9 +25,10 @@ export function newSecret(): string {
   return randomBytes(SECRET_BYTES).toString('hex');
 }
 
-/** Returns whether a node has neither a secret nor a certificate with which its peers could recognize it. */
+/** Returns whether a node has neither a secret nor a certificate with which all its peers could recognize it. */
 export function lacksPeerCredentials({ cluster, security }: NodeConfiguration): boolean {
-  return cluster.secrets === undefined && security?.tls?.ca === undefined;
+  // While TLS is optional, some peers may have no certificate yet.
+  return cluster.secrets === undefined && (security?.tls?.ca === undefined || security.tls.optional);
 }
 
 export function withSecrets(configuration: NodeConfiguration, secrets: readonly string[]): NodeConfiguration {
@@ -48,7 +49,7 @@ export function readSecretFile(path: string): string[] {
   } catch (error) {
     throw diskError(error, 'read', path);
   }
-  const secrets = text.split('\n').flatMap((line) => line.trim() || []);
+  const secrets = splitSecrets(text);
   if (secrets.length > 0) return secrets;
   throw new QuoinError('CONFIG_INVALID', `${path} is empty`, {
     remedy: 'Write the secret of the cluster into it, or remove it while all nodes are stopped.',
