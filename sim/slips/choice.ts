@@ -8,6 +8,7 @@ export const SLIP_NAMES = [
   'edited-file',
   'restore',
   'first-disk',
+  'wrong-secret',
 ] as const;
 
 export type SlipName = (typeof SLIP_NAMES)[number];

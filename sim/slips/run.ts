@@ -17,6 +17,7 @@ import { restoreUnderLoad } from './restore.js';
 import { drawSlipSetup, type SlipSetup } from './setup.js';
 import { Witness, type WrittenKey } from './witness.js';
 import { SlipWorld } from './world.js';
+import { startWithWrongSecret } from './wrong-secret.js';
 
 /** Each slip resolves to the acknowledged keys that the cluster does not serve afterwards. */
 const SLIPS: Readonly<Record<SlipName, (operator: Operator) => Promise<WrittenKey[]>>> = {
@@ -26,6 +27,7 @@ const SLIPS: Readonly<Record<SlipName, (operator: Operator) => Promise<WrittenKe
   'edited-file': editFile,
   restore: restoreUnderLoad,
   'first-disk': loseFirstDisk,
+  'wrong-secret': startWithWrongSecret,
 };
 
 function describeSetup({ slip, nodes, swarm, buckets, shards }: SlipSetup): RunResult['swarm'] {

@@ -1,5 +1,6 @@
 /** Planted bugs that only an operator's slip brings to light. */
 import { RestoreFence } from '../../../src/cli/backup/fence.js';
+import { PeerGate } from '../../../src/peers/peer-gate.js';
 import { RestoreRuns } from '../../../src/store/machine/restore-runs.js';
 import { SecondCluster } from '../../../src/topology/managed/second-cluster.js';
 import { Renewals } from '../../../src/topology/renewal/renewals.js';
@@ -7,6 +8,18 @@ import { patchMethod, undoAll } from '../../patch.js';
 import type { Mutation } from '../mutation.js';
 
 export const SLIP_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'failed-proof-keeps-link',
+    sentence: 'A node exchanges frames with a peer whose proof of the secret has failed.',
+    checker: 'proofs',
+    focus: {},
+    slips: { slip: 'wrong-secret', topology: 'managed', nodes: 3 },
+    apply: () =>
+      undoAll([
+        patchMethod(PeerGate.prototype, 'maySend', () => () => true),
+        patchMethod(PeerGate.prototype, 'mayReceive', () => () => true),
+      ]),
+  },
   {
     name: 'first-node-ignores-its-cluster',
     sentence:

@@ -15,7 +15,8 @@ Options:
   --updates           update nodes to a newer release, and roll them back
   --snapshots         short runs with faults during snapshots and slot migrations
   --slips             short runs in which an operator makes a mistake and undoes it
-  --slip <name>       only this one: empty-disks, swapped-directories, foreign-directory, edited-file, restore, first-disk
+  --slip <name>       only this one: empty-disks, swapped-directories, foreign-directory, edited-file, restore, first-disk,
+                      wrong-secret
   --seeds <count>     number of runs, counting up from --seed
   --minutes <number>  count up from --seed, and start no run after this time; 0.5 is 30 seconds
   --mutation <name>   plant a bug that the simulator must catch; 'list' names them

@@ -18,6 +18,7 @@ const SAMPLE: typeof ALL = [
   { slip: 'swapped-directories', topology: 'static', nodes: 3 },
   { slip: 'foreign-directory', topology: 'chord', nodes: 3 },
   { slip: 'edited-file', topology: 'static', nodes: 3 },
+  { slip: 'wrong-secret', topology: 'chord', nodes: 3 },
 ];
 
 test.each(IS_CAMPAIGN ? ALL : SAMPLE)('$slip on $nodes nodes of $topology loses no write', async (choice) => {
