@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - The server is changed only after all keys have been read into a temporary file, and every master has passed the checks.
- * - Without `--overwrite` or `--replace`, no key that the server has at that time gets other content.
+ * - Without `--overwrite` or `--replace`, no key that the server has gets other content. Each pipeline checks that again.
  */
 import { QuoinError } from '../../base/errors.js';
 import { RespError } from '../../client/transport/resp-reader.js';
@@ -20,6 +20,7 @@ import { KeyWriter } from '../redis/key-writer.js';
 import { parseBuckets, type RedisServer } from '../redis/servers.js';
 import { checkCapacity, checkRetention, checkWritable, KeySummary } from '../redis/target-checks.js';
 import { BUCKET_REMEDY, copyBuckets, type ExportedBucket, type ExportJob } from './export.js';
+import { GuardedWriter, toDifferingError } from './guarded-writer.js';
 
 const SPOOL_NAME = 'the temporary file';
 /** Compact encodings can make a collection several times smaller in memory than its dump. */
@@ -94,7 +95,7 @@ class ServerExport {
     for (const { connection, flushed } of this.#masters)
       for (const database of flushed) await connection.call(String(database), 'FLUSHDB');
     const evictedBefore = await this.#countEvictions();
-    await this.#writeKeys(isBeforeRedis7);
+    await this.#writeKeys(isBeforeRedis7, !options.replaces && !options.overwrites);
     const evicted = (await this.#countEvictions()) - evictedBefore;
     if (evicted > 0)
       throw new QuoinError(
@@ -244,11 +245,7 @@ class ServerExport {
     try {
       for await (const { key, difference } of differing)
         if (difference !== 'missing')
-          throw new QuoinError(
-            'BUCKET_NOT_EMPTY',
-            `database ${database} of ${connection.address} has keys that differ from Quoin's, such as ${quoteKey(key)}; nothing was written`,
-            { remedy: 'Replace such keys with --overwrite, or empty the database first with --replace.' },
-          );
+          throw toDifferingError(connection, String(database), key, 'nothing was written');
     } catch (error) {
       if (!(error instanceof QuoinError) || error.code !== 'NOT_PERMITTED') throw error;
       throw new QuoinError(error.code, `${error.message}; nothing was written`, {
@@ -258,15 +255,20 @@ class ServerExport {
     }
   }
 
-  async #writeKeys(isBeforeRedis7: boolean): Promise<void> {
-    const writers = this.#masters.map(
-      ({ connection }) => new KeyWriter(connection, { restoresStrings: isBeforeRedis7 }),
+  async #writeKeys(isBeforeRedis7: boolean, isGuarded: boolean): Promise<void> {
+    const writers = this.#masters.map(({ connection }) =>
+      isGuarded
+        ? new GuardedWriter(connection, isBeforeRedis7)
+        : new KeyWriter(connection, { restoresStrings: isBeforeRedis7 }),
     );
     const reader = new RdbFileReader(this.#spool, SPOOL_NAME);
+    const hadKeys = this.#masters.some(({ compared }) => compared.length > 0);
+    const twins = hadKeys ? new RdbFileReader(this.#spool, SPOOL_NAME).keys() : undefined;
     const amounts = new TransferProgress(this.#job.io, this.#job.isQuiet, 'exporting');
     try {
       for (const key of reader.keys()) {
-        await writers[this.#server.findMaster(key.key)]!.write(String(reader.database), key);
+        const twin = twins?.next().value ?? undefined;
+        await writers[this.#server.findMaster(key.key)]!.write(String(reader.database), key, twin);
         amounts.keys++;
         amounts.sizeBytes = reader.doneShare * this.#spool.sizeBytes;
         amounts.show(reader.doneShare);
