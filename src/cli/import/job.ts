@@ -50,11 +50,11 @@ export interface PreparedCopy {
   readonly isSnapshot: boolean;
   /** Reads the names of a database's keys again, page by page. */
   listKeys(database: number): AsyncIterable<readonly Buffer[]>;
-  /** Returns one of the included keys that writing a snapshot would change. Other copies are compared with their server. */
-  findChangedKey?(
+  /** Yields the included keys that writing a snapshot would change. Other copies are compared with their server. */
+  listChangedKeys?(
     database: number,
     destination: Destination,
     includes: (key: Buffer) => boolean,
-  ): Promise<Buffer | undefined>;
+  ): AsyncIterable<Buffer>;
   write(writer: KeyWriter, expiring?: ExpiringKeys): Promise<CopyResult>;
 }

@@ -132,11 +132,11 @@ export class SnapshotCopy implements PreparedCopy {
     for (const { input, name } of this.#snapshots) yield* new RdbFileReader(input, name).listNames(database);
   }
 
-  async findChangedKey(
+  async *listChangedKeys(
     database: number,
     destination: Destination,
     includes: (key: Buffer) => boolean,
-  ): Promise<Buffer | undefined> {
+  ): AsyncGenerator<Buffer, void, undefined> {
     const compared: ComparedDatabase = {
       database,
       includes: (key) => includes(key.key) && !this.#isRejected(key, database, destination),
@@ -144,8 +144,7 @@ export class SnapshotCopy implements PreparedCopy {
       selected: destination.name,
     };
     for (const { input, name } of this.#snapshots)
-      for await (const { key } of compareFile(new RdbFileReader(input, name), compared)) return key;
-    return undefined;
+      for await (const { key } of compareFile(new RdbFileReader(input, name), compared)) yield key;
   }
 
   async write(writer: KeyWriter, expiring?: ExpiringKeys): Promise<CopyResult> {

@@ -103,6 +103,10 @@ export class TargetBucket {
       );
   }
 
+  async isForeign(connection: Connection, key: Buffer): Promise<boolean> {
+    return (await this.#findForeign(connection, [key])).length > 0;
+  }
+
   /** Records keys as the import's own if `verify` passes. Their versions are read first, so a later write still shows. */
   async acquire(connection: Connection, keys: readonly Buffer[], verify: () => Promise<void>): Promise<void> {
     const batch = keys.map((key) => ({ key, fieldExpiryMs: 0, mayExpire: true }));

@@ -241,12 +241,14 @@ export class ImportTargets {
       if (keys.length === 0) continue;
       hasSharedKeys = true;
       await bucket.accept(connection, keys, keyCount);
-      if (copy.findChangedKey === undefined) await this.#checkForeignKeys(bucket, keys);
+      if (copy.listChangedKeys === undefined) await this.#checkForeignKeys(bucket, keys);
       else for (const key of keys) shared.add(key);
     }
     if (!hasSharedKeys) return;
-    const key = await copy.findChangedKey?.(bucket.database, bucket.destination, (name) => shared.has(name));
-    if (key !== undefined) throw bucket.toForeignError(key, NOTHING_WRITTEN);
+    const changed = copy.listChangedKeys?.(bucket.database, bucket.destination, (name) => shared.has(name));
+    // The filter lets a few other names pass, and a shared key may have expired by now.
+    for await (const key of changed ?? [])
+      if (await bucket.isForeign(connection, key)) throw bucket.toForeignError(key, NOTHING_WRITTEN);
   }
 
   async #prepare(bucket: TargetBucket, preparation: Preparation): Promise<void> {

@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
+import { KeyFilter } from '../../../src/cli/import/key-filter.js';
 import { effort } from '../../support/effort.js';
 import type { RespClient } from '../../support/resp-client.js';
 import { requireTools } from '../../support/tools.js';
@@ -83,6 +84,18 @@ describe('the writes of another client', () => {
     expect(await call(client, 'DBSIZE')).toBe(4);
   });
 
+  test('do not stop a first import at a new key that its filter of names takes for theirs', async () => {
+    const names = Array.from({ length: 10_000 }, (_, index) => `k${index}`);
+    const filter = KeyFilter.forKeys(names.length);
+    for (const name of names) filter.add(Buffer.from(name));
+    let lookalike = 0;
+    while (!filter.has(Buffer.from(String(lookalike)))) lookalike++;
+    for (const server of [redis.client, client]) await call(server, `MSET ${names.join(' 1 ')} 1`);
+    await call(redis.client, `SET ${lookalike} 1`);
+    await succeed('import', await saveSnapshot());
+    expect(await call(client, 'DBSIZE')).toBe(names.length + 1);
+  });
+
   test('stop a single import that has begun, before it reaches their key', async () => {
     await callAll(redis.client, 'DEBUG POPULATE 20000', 'SELECT 7', 'SET balance 100', 'SELECT 0');
     const running = command('import', await saveSnapshot());
@@ -121,6 +134,17 @@ describe('the writes of another client', () => {
       await succeed('export', source);
     },
   );
+
+  test.each(['absent', 'equal'])('stop an export that has begun, at a key that was %s', async (state) => {
+    const names = Array.from({ length: 20_000 }, (_, index) => `k${index}`);
+    await callAll(client, `MSET ${names.join(' 1 ')} 1`, 'SELECT 7', 'SET balance 100', 'SELECT 0');
+    if (state === 'equal') await callAll(redis.client, 'SELECT 7', 'SET balance 100', 'SELECT 0');
+    const running = command('export', source);
+    await until('the first keys', async () => (await call(redis.client, 'DBSIZE')) !== 0);
+    await callAll(redis.client, 'SELECT 7', 'SET balance 250');
+    expectError(await running, 'BUCKET_NOT_EMPTY', 'the export is incomplete');
+    expect(await call(redis.client, 'GET balance')).toBe('250');
+  });
 
   test.each(['DEL a', 'FLUSHALL', 'restart', 'stop'])(
     'stop an import that was left running with --replace, at %s',
