@@ -4,6 +4,7 @@
  */
 
 import { toOwnerBucketId } from '../../base/key-mapping.js';
+import { isLogNode } from '../../cluster/log-replicas.js';
 import { getFirstReplication, getMapReplication, loggedReplications } from '../../cluster/logs.js';
 import { type ClusterMap, type GroupDescription, getVoters, isNeeded } from '../../cluster/map.js';
 import type { MigrationReport } from '../../cluster/map-change.js';
@@ -245,10 +246,13 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     const { self, peers, known } = this.#host;
     const own = nodes.find((node) => node.id === self);
     // Only the groups that have grown by this node's arrival count: more `cluster.replicas` must not make all nodes unready at once.
+    // A log node may get its vote long after its arrival, with that of the second storage node.
+    const first = known.first.groups.find((group) => group.id === id);
     const hasGrown =
-      own?.joined === true &&
+      own !== undefined &&
+      first !== undefined &&
       departing.length === 0 &&
-      known.first.groups.some((group) => group.id === id && getVoters(group).includes(self));
+      (isLogNode(own) || (own.joined === true && getVoters(first).includes(self)));
     const isMissed = own?.forgot === true || hasGrown || departing.some((node) => !peers.connected(node));
     return isMissed ? 'waits to become a member' : undefined;
   }

@@ -156,6 +156,17 @@ test('after growth from one node, the first may be stopped as soon as all are re
     expect(await world.run(world.nodes.get(1)!, ['GET', 'key'], { bucket: name })).toBe(name);
 });
 
+test('a log node that has joined before the second storage node is ready only once it votes', async () => {
+  const world = new NodeWorld('growth', 3);
+  const first = await startReady(world, 0, ALONE);
+  expect(await world.run(first, ['SET', 'key', 'old'])).toBe('+OK');
+  await grow(world, { roles: ['log'] }, [1]);
+  await grow(world, {}, [2]);
+  world.crash(0);
+  await world.pass(3000);
+  expect(await world.run(world.nodes.get(2)!, ['GET', 'key'])).toBe('old');
+});
+
 test('after growth of a ring from one node, the first may be stopped as soon as all are ready', async () => {
   const world = new NodeWorld('ring growth', 3);
   const options: StartOptions = { topology: 'chord', buckets: [{ ...SPREAD_BUCKET, replication: 'quorum' }] };
