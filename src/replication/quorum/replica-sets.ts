@@ -61,7 +61,7 @@ export class ReplicaSets {
   #compared = new Map<number, { readonly region: ReplicaRegion; readonly group: RepairGroup }>();
   /** One object for each distinct set, by the ids of its members. */
   readonly #known = new Map<string, ReplicaSet>();
-  /** For each bucket, a flag for each slot whose records this node has dropped, until it is a replica of that slot again. */
+  /** For each bucket, a flag for each slot whose records this node has dropped, until it is filled with them again. */
   readonly #dropped = new Map<number, Uint8Array>();
 
   constructor(self: NodeId) {
@@ -185,9 +185,13 @@ export class ReplicaSets {
       const bucket = this.#buckets.get(id);
       if (bucket === undefined) this.#dropped.delete(id);
       else
-        for (const region of this.#regions.all)
-          if (getRegionReplicas(region, bucket).now.includes(this.#self))
-            for (const [first, last] of region.ranges) flags.fill(0, first, last + 1);
+        for (const region of this.#regions.all) {
+          const { now, before } = getRegionReplicas(region, bucket, this.#counts);
+          // A change that begins again takes this node for a former replica, also where it is to stay one.
+          if (!now.includes(this.#self) || (region.change !== undefined && before.includes(this.#self)))
+            continue;
+          for (const [first, last] of region.ranges) flags.fill(0, first, last + 1);
+        }
     }
   }
 

@@ -126,6 +126,7 @@ export class ReplicaTransition {
     this.#map = map;
     const { since = 0 } = map.replicas ?? {};
     const knownSince = store.replicasSince;
+    if (isFirst && since > 0 && map.history !== undefined) this.#recallDropped();
     if (since === 0 || since === knownSince) return;
     store.replicasSince = since;
     const slots = this.#newSlots((region, slot, bucketId) => {
@@ -138,6 +139,15 @@ export class ReplicaTransition {
     });
     this.#clear(slots);
     journal.appendRenewal(encode(renewal, { since, slots }));
+  }
+
+  /** An earlier process may have dropped the records of any slot of other replicas that is empty here. */
+  #recallDropped(): void {
+    const { store, sets } = this.#options;
+    for (const id of store.buckets.keys())
+      for (let slot = 0; slot < SLOT_COUNT; slot++)
+        if (!sets.at(slot, id).includesSelf && store.keyCountInSlot(id, slot) === 0)
+          sets.noteDropped(id, slot);
   }
 
   #newSlots(isWanted: (region: ReplicaRegion, slot: number, bucketId: number) => boolean): Slots {

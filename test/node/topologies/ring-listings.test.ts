@@ -9,7 +9,7 @@ import { plain } from '../../support/nodes/test-machine.js';
 const BUCKET: BucketSpecification = {
   name: 'default',
   replication: 'quorum',
-  engine: 'memory',
+  engine: 'lmdb',
   ttlMs: 0,
   quorum: { r: 1, w: 1, durable: true },
 };
@@ -17,10 +17,20 @@ const KEYS = Array.from({ length: 60 }, (_, number) => `k${number}`).sort();
 const COORDINATOR = 2;
 const NEWCOMER = 3;
 
+interface Fork {
+  readonly replicas: number;
+  readonly ownChanges: number;
+  /** Whether the former replicas restart before the parts meet. */
+  readonly restarts?: boolean;
+  /** Whether the coordinator removes one former replica, so that the other one keeps all slots. */
+  readonly removes?: boolean;
+}
+
 const isChanging = ({ status }: Node): boolean => (status.map()?.replicas?.begun ?? 0) > 0;
 
 /** A coordinator makes changes of its own while a join ends, and the former replicas drop their records. */
-async function forkDuringJoin(world: NodeWorld, replicas: number, ownChanges: number): Promise<Node[]> {
+async function forkDuringJoin(world: NodeWorld, fork: Fork): Promise<Node[]> {
+  const { replicas, ownChanges, restarts, removes } = fork;
   const join = world.machines.slice(0, NEWCOMER).map(({ address }) => address);
   const ring: StartOptions = { topology: 'chord', replicas, buckets: [BUCKET], join };
   const nodes = [await world.start(0, ring), await world.start(1, ring)];
@@ -35,10 +45,17 @@ async function forkDuringJoin(world: NodeWorld, replicas: number, ownChanges: nu
   );
   for (let change = 1; change <= ownChanges; change++)
     await world.settled(coordinator.admin.buckets.update('default', { ttlMs: change * 3_600_000 }));
+  if (removes === true) await world.settled(coordinator.admin.nodes.remove('n2'));
   nodes.push(await world.start(NEWCOMER, ring));
   await world.until('the join has begun', () => isChanging(nodes[0]!));
-  await world.until('the join has ended', () => !nodes.some(isChanging));
+  await world.until('the join has ended', () => !nodes.toSpliced(COORDINATOR, 1).some(isChanging));
   await world.pass(2000);
+  for (const number of restarts === true ? [0, 1] : []) {
+    await world.settled(nodes[number]!.stop());
+    world.ended(number);
+    nodes[number] = await world.start(number, ring);
+    await world.pass(5000);
+  }
   return nodes;
 }
 
@@ -59,9 +76,10 @@ async function scanAll(world: NodeWorld, node: Node): Promise<unknown> {
 }
 
 /** Returns the distinct results of SCAN and DBSIZE at the storage nodes, from the merge until the join has ended again. */
-async function listDuringMerge(replicas: number, ownChanges: number): Promise<Set<unknown>> {
+async function listDuringMerge(fork: Fork): Promise<Set<unknown>> {
   const world = new NodeWorld('late changes', 4);
-  const members = (await forkDuringJoin(world, replicas, ownChanges)).toSpliced(COORDINATOR, 1);
+  const nodes = await forkDuringJoin(world, fork);
+  const members = fork.removes === true ? [nodes[0]!, nodes[NEWCOMER]!] : nodes.toSpliced(COORDINATOR, 1);
   const scans: Promise<unknown>[] = [];
   const sizes: (readonly Reply[])[] = [];
   world.fabric.healAll();
@@ -79,11 +97,18 @@ async function listDuringMerge(replicas: number, ownChanges: number): Promise<Se
 const WHOLE = new Set<unknown>([KEYS.join(), KEYS.length]);
 
 test.each([3, 6])('SCAN and DBSIZE have all keys while %i late changes repeat a join', async (ownChanges) => {
-  expect(await listDuringMerge(2, ownChanges)).toEqual(WHOLE);
+  expect(await listDuringMerge({ replicas: 2, ownChanges })).toEqual(WHOLE);
 });
 
-test('SCAN and DBSIZE wait or fail, and omit no key, if the only former replica has dropped its records', async () => {
-  const results = await listDuringMerge(1, 3);
+test('SCAN and DBSIZE have all keys if the former replicas have restarted since they dropped their records', async () => {
+  expect(await listDuringMerge({ replicas: 2, ownChanges: 3, restarts: true })).toEqual(WHOLE);
+});
+
+test.each([
+  { when: 'the only former replica has dropped its records', replicas: 1, ownChanges: 3 },
+  { when: 'a late removal gives dropped slots back', replicas: 2, ownChanges: 0, removes: true },
+])('SCAN and DBSIZE wait or fail, and omit no key, if $when', async (fork) => {
+  const results = await listDuringMerge(fork);
   expect(results.isSupersetOf(WHOLE)).toBe(true);
   for (const other of results.difference(WHOLE)) expect(other).toMatch(/^-CLUSTERDOWN /);
 });
