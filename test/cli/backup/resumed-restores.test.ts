@@ -4,7 +4,7 @@ import { SeededRandom } from '../../../sim/env/random.js';
 import { changeLimits } from '../../../sim/limits.js';
 import { type ErrorCode, QuoinError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { RESTORE_MARK_KEY } from '../../../src/base/restore-mark.js';
+import { describeRestoring, RESTORE_MARK_KEY } from '../../../src/base/restore-mark.js';
 import { abandonRestore } from '../../../src/cli/backup/abandon.js';
 import { type RestoreOptions, restoreFile } from '../../../src/cli/backup/restoring.js';
 import { ErrorReply } from '../../../src/keyspace/reply.js';
@@ -222,6 +222,10 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     await restore({ replaces: true });
     expect(readEverything(target)).toEqual(readEverything(source));
   });
+});
+
+test('the advice for a forgotten restore leaves out the options that undo later writes', () => {
+  expect(describeRestoring('target')).toContain('again without --replace or --overwrite');
 });
 
 test('a checkpoint keeps the run, so a restarted replica rejects the writes of an earlier one', () => {
