@@ -6,7 +6,7 @@
 import { QuoinError } from '../../base/errors.js';
 import type { RdbKey } from '../rdb/values.js';
 import type { Connection } from '../redis/connection.js';
-import { readFingerprints } from '../redis/file-comparison.js';
+import { fetchFingerprints } from '../redis/file-comparison.js';
 import { type Fingerprint, findDifference, takeFingerprint } from '../redis/fingerprint.js';
 import { KeyReader, quoteKey } from '../redis/key-reader.js';
 import { KeyWriter } from '../redis/key-writer.js';
@@ -77,7 +77,7 @@ export class GuardedWriter {
     });
     const existing = unchecked.filter((_, at) => counts[at] === 1);
     const names = existing.map(({ key }) => key);
-    const held = await readFingerprints(this.#reader, database, names, this.#nowMs);
+    const held = await fetchFingerprints(this.#reader, database, names, this.#nowMs);
     for (const [at, { key, fingerprint }] of existing.entries())
       if (held[at] !== undefined && findDifference(fingerprint, held[at]) !== undefined)
         throw toDifferingError(this.#reader.connection, database, key, 'the export is incomplete');
