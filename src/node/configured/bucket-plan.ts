@@ -23,7 +23,7 @@ import { BELOW_LEVEL, type EntryPlan, FIRST_SEEN, type PlanContext, REPLACED } f
 type BucketPlan = EntryPlan<AppliedBucket>;
 
 /** Describes a bucket as an entry would. A count that was chosen stands in for the one that n allows. */
-function describeBucket({ slot, quorum, ...bucket }: BucketDescription): AppliedBucket {
+export function describeBucket({ slot, quorum, ...bucket }: BucketDescription): AppliedBucket {
   return toAppliedBucket({
     ...bucket,
     keys: slot === undefined ? 'spread' : 'together',

@@ -19,6 +19,7 @@ import type { NodeConfiguration } from '../../config/types.js';
 import type { EngineKind } from '../../engine/types.js';
 import type { NodeParts } from '../parts.js';
 import { planBucket } from './bucket-plan.js';
+import { listFoundingEntries } from './founding-entries.js';
 import type { EntryPlan } from './plan.js';
 import { planUser, type RehashPassword } from './user-plan.js';
 
@@ -69,6 +70,10 @@ interface Plan {
 }
 
 const hasEntries = ({ users, buckets }: AppliedEntries): boolean => users.length + buckets.length > 0;
+
+function mergeEntries(all: readonly AppliedEntries[]): AppliedEntries {
+  return { users: all.flatMap(({ users }) => users), buckets: all.flatMap(({ buckets }) => buckets) };
+}
 
 export class ConfiguredEntries {
   /** Whether the node's entries still have to be compared or applied. */
@@ -227,11 +232,12 @@ export class ConfiguredEntries {
       planned.push({ ...rest, label, ...(record && { record: { users: [], buckets: [record] } }) });
     }
     const records = planned.flatMap(({ record, effect }) => (canRecord && !effect && record) || []);
+    const next = mergeEntries(planned.flatMap(({ record }) => (canRecord && record) || []));
     const listTexts = (key: 'rejection' | 'notice'): string[] =>
       planned.flatMap((one) => (one[key] === undefined ? [] : `${one.label}: ${one[key]}`));
     return {
       canRecord,
-      records: { users: records.flatMap((one) => one.users), buckets: records.flatMap((one) => one.buckets) },
+      records: mergeEntries([listFoundingEntries(context, next), ...records]),
       steps: planned.flatMap(({ record = NO_APPLIED_ENTRIES, effect }) =>
         effect ? { entries: record, effect } : [],
       ),

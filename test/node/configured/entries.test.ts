@@ -176,6 +176,25 @@ describe.each([
     expect(cluster.user()?.passwords).toEqual(app('b').passwords);
     expect([cluster.user('bob'), cluster.bucket('gone')]).toEqual([undefined, undefined]);
   });
+
+  test('the file with which 0.9 founded the cluster undoes no command after the level has risen', async () => {
+    const old = { users: [app('a'), BOB], ...carts() };
+    const cluster = await found(old, LEVEL_5);
+    const { world } = cluster;
+    await cluster.changeUser({ passwords: app('b').passwords });
+    await world.settled(cluster.node.admin.users.remove(['bob']));
+    await world.settled(cluster.node.admin.buckets.update('carts', { ttlMs: 60_000 }));
+    for (let number = 0; number < count; number++)
+      await cluster.restart({ users: [app('b')], ...carts({ ttl: '1m' }) }, HELD, number);
+    await world.settled(cluster.node.admin.level.raise());
+    await world.until('the entries are recorded', () => cluster.node.status.map()?.applied !== undefined);
+    expect(await cluster.restart(old)).toBeUndefined();
+    expect([cluster.user()?.passwords, cluster.user('bob'), cluster.bucket()?.ttlMs]).toEqual([
+      app('b').passwords,
+      undefined,
+      60_000,
+    ]);
+  });
 });
 
 const memory = (settings: Partial<BucketOptions> = {}): File => ({
