@@ -16,7 +16,7 @@ import {
   type LayoutOptions,
 } from '../up/layout.js';
 import { getPreset, PRESET_HELP } from '../up/presets.js';
-import { rosterPath } from '../up/roster.js';
+import { restoreSet, rosterPath } from '../up/roster.js';
 import { runUp, type UpSwitches } from '../up/supervise.js';
 
 const EXAMPLES = `
@@ -96,10 +96,21 @@ export function addUpCommand(program: Command, { io }: CliContext): void {
     .option('--set <key=value...>', 'change a key of every node’s configuration')
     .option('--json', 'print one line of JSON when all nodes serve')
     .addHelpText('after', EXAMPLES)
-    .action(({ dbType, ...given }: GivenOptions & UpSwitches & { dbType?: string }, command: Command) => {
-      const options = withEngine(completeOptions(given), dbType);
-      if (options.ephemeral === true && command.getOptionValueSource('dir') !== 'default')
-        throw new QuoinError('USAGE', '--ephemeral keeps no data: leave out --dir');
-      return options.detach === true ? runInBackground(options, io) : runUp(options, io);
-    });
+    .action(
+      async ({ dbType, ...given }: GivenOptions & UpSwitches & { dbType?: string }, command: Command) => {
+        const options = withEngine(completeOptions(given), dbType);
+        if (options.ephemeral === true && command.getOptionValueSource('dir') !== 'default')
+          throw new QuoinError('USAGE', '--ephemeral keeps no data: leave out --dir');
+        const { set: remembered } = completeOptions({ ...given, set: [] });
+        const existed = options.ephemeral !== true && existsSync(rosterPath(options.dir));
+        try {
+          await (options.detach === true ? runInBackground(options, io) : runUp(options, io));
+        } catch (error) {
+          // A rejected setting would fail each later start, also the one that the remedy needs.
+          const isRejected = error instanceof QuoinError && error.code === 'CONFIG_INVALID';
+          if (isRejected && existed && given.set !== undefined) await restoreSet(options.dir, remembered);
+          throw error;
+        }
+      },
+    );
 }

@@ -121,6 +121,14 @@ export async function markNodeRemoved(dir: string, id: string): Promise<void> {
   }));
 }
 
+/** Puts back the values of `--set` that the directory had before a start failed. */
+export async function restoreSet(dir: string, set: readonly string[]): Promise<void> {
+  await changeRoster(dir, async ({ set: _, ...roster }) => ({
+    roster: set.length === 0 ? roster : { ...roster, set },
+    result: undefined,
+  }));
+}
+
 async function reserve(path: string, mode: number): Promise<void> {
   for (;;) {
     try {

@@ -203,6 +203,17 @@ describe('quoin up', () => {
     expect(readdirSync(join(dir, 'data'))).toContain('n1.log');
   });
 
+  test('a --set that the nodes reject is forgotten, so the next start works', async () => {
+    const first = up('--nodes', '1', '--set', 'cluster.name=kept', 'buckets=[{ name: carts }]');
+    await first.ready();
+    first.child.kill('SIGTERM');
+    await first.ended;
+    const rejected = up('--set', 'buckets=[{ name: carts, ttl: 1h }]');
+    await rejected.ended;
+    expect(rejected.out + rejected.err).toContain('quoin bucket update carts --ttl 1h');
+    await up().ready();
+  });
+
   test('--detach says why an empty shard waits, and is ready once its nodes are admitted', async () => {
     basePort = await freeBasePort(quoinPortOffsets(4));
     const data = join(dir, 'data');
