@@ -122,10 +122,11 @@ async function openNode(
     mirror?.release();
     lock.release();
   };
+  let reserveAgain: (() => void) | undefined;
   try {
     checkNoRecovery(dependencies.env.disk, directory);
     await dependencies.beforeWriting?.();
-    const reserveAgain = diskSpaceMonitor.lendReserveToStart();
+    reserveAgain = diskSpaceMonitor.lendReserveToStart();
     const copied =
       dependencies.acceptsCopy === true ? takeCopy(dependencies.env, configuration.node) : undefined;
     if (copied !== undefined) {
@@ -307,6 +308,8 @@ async function openNode(
         for (const one of [directory, ...(mirrorDir === undefined ? [] : [mirrorDir])])
           emptyDirectory(disk, one);
       }
+      // Other programs could take the space before the next start. A directory that is lost must not be written.
+      if (error === cause) reserveAgain?.();
       release();
     } else await node.stop();
     if (!(error instanceof LogAbandonedError)) throw error;

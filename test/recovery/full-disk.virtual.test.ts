@@ -285,6 +285,14 @@ describe('a node whose disk fills for the second time', () => {
     expect(measure('reserve')).toBeGreaterThan(LIMITS.diskReserveBytes / 2);
   });
 
+  test('keeps its reserve when a start is rejected', async () => {
+    const { world, machine, measure } = await startOnFullDisk();
+    world.crash(0, 'keep');
+    machine.disk.freeBytes = LITTLE_BYTES;
+    await expect(world.settled(world.start(0, { id: 'misspelt' }))).rejects.toThrow('misspelt');
+    expect(measure('reserve')).toBe(LIMITS.diskReserveBytes);
+  });
+
   test('has whole reserves again, although the first time has used a part of them', async () => {
     const { world, machine, measure, restart } = await startOnFullDisk();
     const names = ['reserve', 'reserve-small'];
