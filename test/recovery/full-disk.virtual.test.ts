@@ -317,6 +317,9 @@ describe('a node with an empty directory', () => {
     await world.pass(3000);
     expect(world.failures).toEqual(new Map());
     disk.empty();
+    await world.until('it has measured the space', () => second.status.disk().state === 'ample');
+    // Its peer learns of that a little later.
+    await world.pass(1000);
     await world.until('both are ready', () => first.status.ready() && second.status.ready());
     expect(await world.run(second, ['SET', 'a', 'x'])).toBe('+OK');
   });
