@@ -25,6 +25,7 @@ const RULES = {
   suffix: '~*:public +@all',
   blind: '+@all',
   reader: '%R~* &* +@all',
+  tenant: '~* &* +@all bucket:default',
 };
 type User = keyof typeof RULES;
 const VISIBLE: Record<User, readonly string[]> = {
@@ -33,6 +34,7 @@ const VISIBLE: Record<User, readonly string[]> = {
   suffix: OWN.filter((key) => key.endsWith(':public')),
   blind: [],
   reader: [...OWN, ...HIDDEN].sort(),
+  tenant: [...OWN, ...HIDDEN].sort(),
 };
 const RESTRICTED = ['narrow', 'app', 'suffix', 'blind'] as const;
 
@@ -267,6 +269,18 @@ test('PUBSUB CHANNELS leaves out the channels of others and of hidden keys', asy
   const list = async (user: User) => sorted(await (await logIn(user)).command('PUBSUB', 'CHANNELS'));
   expect(await list('narrow')).toEqual(['__keyspace@0__:app:1', 'app:news']);
   expect(await list('reader')).toEqual(channels);
+});
+
+test('the slow log hides a keyspace channel from a user that may not read all buckets', async () => {
+  const { logIn } = await open();
+  const [reader, tenant] = [await logIn('reader'), await logIn('tenant')];
+  await reader.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
+  await reader.command('PUBSUB', 'NUMSUB', 'news', '__keyspace@1__:a-secret');
+  await reader.command('PUBLISH', 'weather', 'rain');
+  const shown = JSON.stringify(await tenant.command('SLOWLOG', 'GET'));
+  expect(shown).toContain('weather');
+  expect(shown).not.toContain('a-secret');
+  expect(JSON.stringify(await reader.command('SLOWLOG', 'GET'))).toContain('a-secret');
 });
 
 test('ACL LOG and the slow log hide the keys that other users have named', async () => {

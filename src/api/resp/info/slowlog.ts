@@ -9,6 +9,7 @@
  */
 import { findRight } from '../../../access/commands.js';
 import { EVERY_BUCKET } from '../../../access/rights.js';
+import { startsWithBytes } from '../../../base/key-range.js';
 import { ONE_KEY } from '../../../commands/shapes.js';
 import { EMPTY } from '../../../keyspace/arguments.js';
 import type { Account } from '../../auth/access-control.js';
@@ -55,6 +56,15 @@ function isSecret(command: string, previous: Buffer | undefined): boolean {
   return SECRET_SETTING.test(previous?.toString('latin1', 0, MAX_ARG_BYTES) ?? '');
 }
 
+const KEYSPACE_CHANNEL = Buffer.from('__keyspace@');
+
+/** The channel of a key's events holds the name of the key, which may be in another bucket than the selected one. */
+function findBucket(entry: CommandEntry, { sentArgs: args, selectedBucket }: PendingReply): string {
+  if (args.slice(0, MAX_ARGS).some((arg) => startsWithBytes(arg, KEYSPACE_CHANNEL))) return EVERY_BUCKET;
+  const named = namesBucket(entry) ? args[0]?.toString('utf8', 0, MAX_ARG_BYTES) : undefined;
+  return named ?? selectedBucket.name;
+}
+
 export class SlowLog {
   #entries: SlowRequest[] = [];
   #nextId = 0;
@@ -75,14 +85,10 @@ export class SlowLog {
     this.#entries = [];
   }
 
-  add(
-    durationMs: number,
-    entry: CommandEntry,
-    { sentArgs: args, selectedBucket, owner }: PendingReply,
-  ): void {
+  add(durationMs: number, entry: CommandEntry, pending: PendingReply): void {
     if (this.maxLength === 0) return;
     const { name, right } = entry;
-    const named = namesBucket(entry) ? args[0]?.toString('utf8', 0, MAX_ARG_BYTES) : undefined;
+    const { sentArgs: args, owner } = pending;
     const argv: Buffer[] = [Buffer.from(name, 'latin1')];
     const shown = args.length + 1 > MAX_ARGS ? MAX_ARGS - 2 : args.length;
     for (let i = 0; i < shown; i++) {
@@ -103,7 +109,7 @@ export class SlowLog {
       wallMs: Date.now(),
       durationMicros: Math.round(durationMs * 1000),
       argv,
-      scope: { bucket: named ?? selectedBucket.name, usesChannels: right.channels !== undefined },
+      scope: { bucket: findBucket(entry, pending), usesChannels: right.channels !== undefined },
       address: owner.session.link.remoteAddress,
       clientName: owner.session.name,
     });
