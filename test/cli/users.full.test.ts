@@ -46,7 +46,7 @@ test('quoin user adds, lists and removes users, and never the last administrator
     Buffer.from('pw\n'),
   );
   expect([added.code, added.out]).toEqual([0, 'added boss\n']);
-  expect(added.err).toContain('quoin user remove default');
+  expect(added.err).toMatch(/on loopback.*quoin user remove default/);
   expect((await call('add', 'boss')).err).toContain('--replace');
   expect((await call('add', 'app', '~app:*')).out).toMatch(/^added app\npassword: \w{48}\n$/);
   expect((await call('remove', 'default')).out).toBe('removed default\n');

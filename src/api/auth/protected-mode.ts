@@ -15,7 +15,7 @@ export function createProtectedModeError(user: string): QuoinError {
     `protected mode: user '${user}' has no password, so it is served only on loopback; log in as a user with a password, or set security.trustedNetwork: true`,
     {
       remedy:
-        "Add a user in security.users, or with `quoin user add NAME --admin` on the node's machine. Trust the network only if every machine on it may read and change all keys.",
+        "Add a user in security.users, or with `quoin user add NAME --admin --data-dir DIR` on the node's machine. Trust the network only if every machine on it may read and change all keys.",
     },
   );
 }

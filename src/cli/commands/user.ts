@@ -143,7 +143,7 @@ async function addUser(
   if (isOpen)
     printLine(
       io.stderr,
-      "clients still need no password: they are the user 'default' then; quoin user remove default ends that",
+      "clients on loopback or a trusted network still need no password: they are the user 'default'; quoin user remove default ends that",
     );
 }
 

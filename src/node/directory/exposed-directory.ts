@@ -55,7 +55,7 @@ export function checkExposedDirectory({ listen, security }: NodeConfiguration, n
     `other machines can reach ${exposed.join(', ')} as the user 'default' without a password, and this release would lock them out (protected mode)`,
     {
       remedy:
-        'Give the clients a password: list users in security.users, or run `quoin user add NAME --admin` and `quoin user remove default` on the earlier release, which can still open this directory. Or listen on loopback, or set QUOIN_TRUSTED_NETWORK=true (security.trustedNetwork).',
+        'Give the clients a password: list users in security.users, or run `quoin user add NAME --admin` and `quoin user remove default` on the earlier release, which can still open this directory. A sharded store takes only security.users, and all its nodes must stop for that. Or listen on loopback, or set QUOIN_TRUSTED_NETWORK=true (security.trustedNetwork).',
     },
   );
 }
