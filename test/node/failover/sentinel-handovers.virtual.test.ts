@@ -179,6 +179,33 @@ test.each([
   },
 );
 
+test('a look-up that has timed out waits at the next Sentinel too, and holds no write once the drain has ended', async () => {
+  const { world, site, first, other, connect, move, untilSwitched } = await startCluster();
+  const [writer, third] = [await connect(first, 'GET k'), (first + 2) % 3];
+  const { data } = world.nodes.get(first)!;
+  const submit = data.submit.bind(data);
+  vi.spyOn(data, 'submit').mockImplementationOnce((write) => {
+    site.later(9000, () => site.within(first, () => submit(write)));
+  });
+  const lookUp = async (machine: number) => {
+    const sentinel = await connect(machine);
+    sentinel.send('SENTINEL MASTER mymaster');
+    return sentinel;
+  };
+  writer.send('INCR k');
+  await move();
+  await untilSwitched();
+  await lookUp(other);
+  await world.pass(4000);
+  await (await lookUp(third)).hears('quorum', 10_000);
+  expect(writer.received).toBe(':1\r\n');
+
+  await world.pass(2000);
+  await (await lookUp(third)).hears('quorum', 200);
+  writer.send('INCR k');
+  await writer.hears(':2', 500);
+});
+
 test('short connections that keep a write in flight do not prolong the drain forever', async () => {
   const { site, first, other, open, connect, move, untilSwitched } = await startCluster();
   const listener = await connect(other, SUBSCRIBE);

@@ -25,6 +25,8 @@ export interface DrainOptions {
   /** The longest time for which the former master waits for the clients to leave. */
   readonly leaveMs: number;
   readonly includesOthers: boolean;
+  /** Whether writes are held only if the drain of another Sentinel still runs. */
+  readonly joins?: boolean;
 }
 
 export class WriteDrain {
@@ -84,7 +86,12 @@ export class WriteDrain {
   #request(node: string, nowMs: number): number {
     const firstMs = this.#requestedAtMs.get(node) ?? nowMs;
     this.#requestedAtMs.set(node, firstMs);
-    this.#peers.send(node, { about: 'hold', drain: this.#id, sentAtMs: nowMs });
+    this.#peers.send(node, {
+      about: 'hold',
+      drain: this.#id,
+      sentAtMs: nowMs,
+      joins: this.#options.joins === true,
+    });
     return nowMs - firstMs;
   }
 

@@ -12,6 +12,10 @@ import { WriteHolds } from './write-holds.js';
 const SUBSCRIBE_MS = 100;
 /** A handover, and the stop of a master up to its handover, take less than this. */
 const HANDOVER_MS = 3000;
+/** For this long after a switch, a look-up asks whether the former master is still being drained. */
+const JOINING_MS = 120_000;
+/** A node of 0.9 would hold its writes at each of those look-ups. */
+const JOINING_LEVEL = 6;
 /** A master that is cut off closes its connections after this time at the earliest (`node/isolation.ts`). */
 const CUT_OFF_MS = 1500;
 /** With the wait for an election, the timeout stays below the second that clients give a Sentinel. A slower drain sends them to the next. */
@@ -104,9 +108,11 @@ export class Handovers {
     const startMs = this.#node.status.lateWrites.checkClock();
     // It opens a connection for each look-up. A client that polls on a lasting one must not keep writes held.
     if (change === undefined || client.hasUsedData || client.hasDescribedMaster) return;
-    if (startMs - change.atMs >= HANDOVER_MS && !this.#announcers.some(({ isDraining }) => isDraining))
-      return;
-    const drain = new WriteDrain(this.peers, change, LOOKUP_DRAIN);
+    const ageMs = startMs - change.atMs;
+    // A client that has given up a slow drain at another Sentinel comes here next.
+    const joins = ageMs >= HANDOVER_MS && !this.#announcers.some(({ isDraining }) => isDraining);
+    if (joins && (ageMs >= JOINING_MS || this.#node.status.level.inUse < JOINING_LEVEL)) return;
+    const drain = new WriteDrain(this.peers, change, { ...LOOKUP_DRAIN, joins });
     await new Promise<void>((resolve) => {
       this.#lookups.set(drain, resolve);
       this.#pollLookup(drain, startMs, 0);

@@ -12,7 +12,7 @@ export const RECONNECT_MS = 2000;
 
 type Notice =
   | { readonly about: 'ping' | 'closing' }
-  | { readonly about: 'hold'; readonly drain: number; readonly sentAtMs: number }
+  | { readonly about: 'hold'; readonly drain: number; readonly sentAtMs: number; readonly joins: boolean }
   | {
       readonly about: 'release';
       readonly drain: number;
@@ -81,13 +81,14 @@ export class SentinelPeers {
   }
 
   #respond(from: string, notice: unknown): object {
-    const { about, drain, sentAtMs, afterMs, dismisses } = asObject(notice);
+    const { about, drain, sentAtMs, afterMs, dismisses, joins } = asObject(notice);
     const { lateWrites, isolation } = this.node.status;
     const nowMs = lateWrites.checkClock();
     const request = `${from} ${Number(drain)}`;
     if (about === 'closing') this.#onClosing(from);
     if (about === 'release') this.#holds.release(request, nowMs + (Number(afterMs) || 0), dismisses === true);
     if (about !== 'hold') return { about };
+    if (joins === true && !this.#holds.isDraining) return { about, drain, sentAtMs, isDrained: true };
     // A former master that does not know it was one has restarted. In a large cluster most Sentinels have no link that shows that.
     const hasRestarted = !this.masters.has(this.node.id);
     const hasClosed = this.#isClosing || hasRestarted || nowMs - this.#holds.dismissedAtMs < RECONNECT_MS;

@@ -39,6 +39,11 @@ export class WriteHolds {
     this.#sessions = sessions;
   }
 
+  /** Whether a hold still waits for replies. */
+  get isDraining(): boolean {
+    return this.#requests.values().some(({ inflight }) => inflight.size > 0);
+  }
+
   /** Begins or renews a hold. */
   hold(name: string, nowMs: number): HoldState {
     const known = this.#requests.get(name);
