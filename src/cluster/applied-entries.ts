@@ -108,18 +108,33 @@ export function firstAppliedEntries(
   return { applied: { isComplete: true, users: users.map(toAppliedUser), buckets: named } };
 }
 
+export const hasEntries = ({ users, buckets }: AppliedEntries): boolean => users.length + buckets.length > 0;
+
+export function omitRecorded(record: AppliedEntries, { users, buckets }: AppliedEntries): AppliedEntries {
+  return {
+    users: users.filter((entry) => !record.users.some((one) => isSameUserEntry(one, entry))),
+    buckets: buckets.filter((entry) => !record.buckets.some((one) => isSameBucketEntry(one, entry))),
+  };
+}
+
 /** Returns the record with these entries, or undefined if it has them all. */
 export function withEntries(map: ClusterMap, entries: AppliedEntries): AppliedEntries | undefined {
   const { applied = NO_APPLIED_ENTRIES } = map;
-  const users = entries.users.filter((entry) => !applied.users.some((one) => isSameUserEntry(one, entry)));
-  const buckets = entries.buckets.filter(
-    (entry) => !applied.buckets.some((one) => isSameBucketEntry(one, entry)),
-  );
-  if (users.length + buckets.length === 0) return undefined;
+  const [earlier, later] = [
+    omitRecorded(applied, entries.earlier ?? NO_APPLIED_ENTRIES),
+    omitRecorded(applied, entries),
+  ];
+  if (!hasEntries(earlier) && !hasEntries(later)) return undefined;
   return {
     ...applied,
-    users: dropOldest([...applied.users, ...users], [...(map.users ?? []), ...entries.users]),
-    buckets: dropOldest([...applied.buckets, ...buckets], [...map.buckets, ...entries.buckets]),
+    users: dropOldest(
+      [...earlier.users, ...applied.users, ...later.users],
+      [...(map.users ?? []), ...entries.users],
+    ),
+    buckets: dropOldest(
+      [...earlier.buckets, ...applied.buckets, ...later.buckets],
+      [...map.buckets, ...entries.buckets],
+    ),
   };
 }
 

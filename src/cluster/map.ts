@@ -202,6 +202,8 @@ export interface AppliedEntries {
   readonly users: readonly AppliedUser[];
   /** @level 6 */
   readonly buckets: readonly AppliedBucket[];
+  /** Entries of a change that are older than all recorded ones. The record itself has none. @level 6 */
+  readonly earlier?: AppliedEntries;
 }
 
 export interface ClusterMap {

@@ -12,7 +12,7 @@ import { asError, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { FIRST_LEVEL, getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
-import { APPLIED_ENTRIES_LEVEL, NO_APPLIED_ENTRIES } from '../../cluster/applied-entries.js';
+import { APPLIED_ENTRIES_LEVEL, hasEntries, NO_APPLIED_ENTRIES } from '../../cluster/applied-entries.js';
 import type { AppliedEntries, BucketSpecification } from '../../cluster/map.js';
 import type { EntryEffect, MapChange } from '../../cluster/map-change.js';
 import type { NodeConfiguration } from '../../config/types.js';
@@ -68,8 +68,6 @@ interface Plan {
   readonly notices: readonly string[];
   readonly concernsUsers: boolean;
 }
-
-const hasEntries = ({ users, buckets }: AppliedEntries): boolean => users.length + buckets.length > 0;
 
 function mergeEntries(all: readonly AppliedEntries[]): AppliedEntries {
   return { users: all.flatMap(({ users }) => users), buckets: all.flatMap(({ buckets }) => buckets) };
@@ -187,7 +185,7 @@ export class ConfiguredEntries {
       const plan = await this.#plan(request);
       const { canRecord, records, steps, rejections } = plan;
       request.inspect?.(plan);
-      if (steps.length + rejections.length === 0 && !hasEntries(records)) {
+      if (steps.length + rejections.length === 0 && !hasEntries(records) && records.earlier === undefined) {
         for (const notice of new Set([...notices, ...plan.notices])) this.#host.logger.warn({}, notice);
         return plan;
       }
@@ -195,12 +193,17 @@ export class ConfiguredEntries {
         await this.#fetchNewestMap();
         continue;
       }
+      for (const notice of plan.notices) notices.add(notice);
+      // The node's own entries may be the founding ones, so they are judged again once those are recorded.
+      if (records.earlier !== undefined) {
+        await this.#change({ change: 'apply-entries', entries: records });
+        continue;
+      }
       if (rejections.length > 0)
         throw new QuoinError('CONFIG_INVALID', rejections.join('; '), {
           remedy:
             'Restore the entry, or run the command and start again. For a single node that does not run, give the command its directory with --url.',
         });
-      for (const notice of plan.notices) notices.add(notice);
       // Below that level members need no proof yet, so a first user cannot split them.
       if (plan.concernsUsers && canRecord) await this.#checkFirstUser();
       if (hasEntries(records)) await this.#change({ change: 'apply-entries', entries: records });
@@ -231,13 +234,19 @@ export class ConfiguredEntries {
       const label = `buckets: '${bucket.name}'`;
       planned.push({ ...rest, label, ...(record && { record: { users: [], buckets: [record] } }) });
     }
-    const records = planned.flatMap(({ record, effect }) => (canRecord && !effect && record) || []);
-    const next = mergeEntries(planned.flatMap(({ record }) => (canRecord && record) || []));
+    const records = mergeEntries(
+      planned.flatMap(({ record, effect }) => (canRecord && !effect && record) || []),
+    );
+    const earlier = listFoundingEntries(
+      context,
+      mergeEntries(planned.flatMap(({ record }) => record ?? [])),
+      records,
+    );
     const listTexts = (key: 'rejection' | 'notice'): string[] =>
       planned.flatMap((one) => (one[key] === undefined ? [] : `${one.label}: ${one[key]}`));
     return {
       canRecord,
-      records: mergeEntries([listFoundingEntries(context, next), ...records]),
+      records: hasEntries(earlier) ? { ...records, earlier } : records,
       steps: planned.flatMap(({ record = NO_APPLIED_ENTRIES, effect }) =>
         effect ? { entries: record, effect } : [],
       ),

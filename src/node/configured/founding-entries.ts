@@ -1,12 +1,13 @@
 /**
  * Reads the entries with which a cluster was founded from its first map, if the cluster is older than its record.
  *
- * Invariant: they are recorded ahead of the first entries that follow them, so the founders' old file counts as applied.
+ * Invariant: they are recorded ahead of all others, also if another node has begun the record. So the founders' old file counts as applied.
  */
+import { LIMITS } from '../../base/limits.js';
 import {
   isSameBucketEntry,
-  isSameUserEntry,
   NO_APPLIED_ENTRIES,
+  omitRecorded,
   toAppliedUser,
 } from '../../cluster/applied-entries.js';
 import type { AppliedBucket, AppliedEntries } from '../../cluster/map.js';
@@ -23,19 +24,25 @@ function toFoundingEntry(bucket: BucketDescription, later: AppliedBucket): Appli
   return { ...described, settings: Object.fromEntries(settings) };
 }
 
-/** Returns the founding entries that have to be recorded before `next`. */
-export function listFoundingEntries({ map, founding }: PlanContext, next: AppliedEntries): AppliedEntries {
+/** Returns the founding entries that the record lacks. `planned` are the node's own new entries, and `records` those of them without an effect. */
+export function listFoundingEntries(
+  { map, founding, canRecord }: PlanContext,
+  planned: AppliedEntries,
+  records: AppliedEntries,
+): AppliedEntries {
   const { applied = NO_APPLIED_ENTRIES } = map;
-  if (founding === undefined || applied.isComplete === true) return NO_APPLIED_ENTRIES;
-  const beginsUsers = applied.users.length === 0 && next.users.length > 0;
-  const users = (beginsUsers ? (founding.users ?? []) : [])
-    .map(toAppliedUser)
-    .filter((entry) => !next.users.some((later) => isSameUserEntry(entry, later)));
-  const buckets = next.buckets.flatMap((later) => {
-    const bucket = founding.buckets.find(({ name }) => name === later.name);
-    if (bucket === undefined || applied.buckets.some(({ name }) => name === later.name)) return [];
-    const entry = toFoundingEntry(bucket, later);
-    return isSameBucketEntry(entry, later) ? [] : [entry];
+  if (founding === undefined || !canRecord || applied.isComplete === true) return NO_APPLIED_ENTRIES;
+  const hasUsers = applied.users.length + planned.users.length > 0;
+  const users = (hasUsers ? (founding.users ?? []) : []).map(toAppliedUser);
+  const known = [...applied.buckets, ...records.buckets];
+  const buckets = founding.buckets.flatMap((bucket) => {
+    const later = [...applied.buckets, ...planned.buckets].findLast(({ name }) => name === bucket.name);
+    const entry = later && toFoundingEntry(bucket, later);
+    return entry === undefined || known.some((one) => isSameBucketEntry(entry, one)) ? [] : [entry];
   });
-  return { users, buckets };
+  const missing = omitRecorded(records, omitRecorded(applied, { users, buckets }));
+  // A full record would drop them again at once.
+  const fits = (kind: 'users' | 'buckets'): boolean =>
+    applied[kind].length + missing[kind].length <= LIMITS.maxAppliedEntries;
+  return fits('users') && fits('buckets') ? missing : NO_APPLIED_ENTRIES;
 }

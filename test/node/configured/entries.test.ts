@@ -324,3 +324,32 @@ test('the record drops its oldest entries, but not the latest of a user that exi
   expect(applied.users).toHaveLength(LIMITS.maxAppliedEntries);
   expect(applied.users.slice(0, 3)).toMatchObject([{ name: 'bob' }, { name: 'default' }, { password: '2' }]);
 });
+
+test.each(['new', 'old'] as const)(
+  'the file with which 0.9 founded the cluster undoes no command if a later node records first, and the founder has the %s file',
+  async (next) => {
+    const cluster = new Cluster(2);
+    const { world } = cluster;
+    const carts = (ttl?: string) => [{ name: 'carts', engine: 'memory', ...(ttl && { ttl }) } as const];
+    const files = {
+      old: { users: [app('a'), BOB], buckets: carts() },
+      new: { users: [app('b')], buckets: carts('1m') },
+    };
+    const join = [world.machines[0]!.address];
+    for (const number of [0, 1]) await cluster.restart(files.old, { ...LEVEL_5, join }, number);
+    await cluster.changeUser({ passwords: app('b').passwords });
+    await world.settled(cluster.node.admin.users.remove(['bob']));
+    await world.settled(cluster.node.admin.buckets.update('carts', { ttlMs: 60_000 }));
+    await cluster.restart({}, { ...HELD, join });
+    await cluster.restart(files.new, { ...HELD, join }, 1);
+    await world.settled(cluster.node.admin.level.raise());
+    await world.until('the entries are recorded', () => cluster.node.status.map()?.applied !== undefined);
+    expect(await cluster.restart(files[next], { join })).toBeUndefined();
+    expect(await cluster.restart(files.old, { join }, 1)).toBeUndefined();
+    expect([cluster.user()?.passwords, cluster.user('bob'), cluster.bucket()?.ttlMs]).toEqual([
+      app('b').passwords,
+      undefined,
+      60_000,
+    ]);
+  },
+);
