@@ -146,6 +146,20 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     expect(readEverything(target)).toEqual(readEverything(source));
   });
 
+  test('a resume goes on when the end of a collection that it has restored before is sent again', async () => {
+    await interrupt();
+    const run = cluster.run.bind(cluster);
+    vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) => {
+      const reply = run(bucket, name, ...words);
+      if (String(words[4]) !== 'COLLECTION') return reply;
+      cluster.store.nowMs++;
+      removeLeftOvers(cluster.store);
+      return run(bucket, name, ...words);
+    });
+    await restore();
+    expect(readEverything(target)).toEqual(readEverything(source));
+  });
+
   test('a resume completes a collection whose element has found no space', async () => {
     rejectFirstElement('OUT_OF_MEMORY');
     await expect(restore()).rejects.toMatchObject({ code: 'OUT_OF_MEMORY' });

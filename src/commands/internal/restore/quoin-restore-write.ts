@@ -140,10 +140,12 @@ function writeCollection(context: ExecutionContext, write: Write): Reply {
   const id = decodeMetadata(stored)!.id!;
   const heldId = findId(context, key);
   if (heldId?.equals(id) === true) return OK;
-  // A pipeline goes on after a rejected element. The others stay, because the pipeline may be sent again.
-  if (countWrittenElements(context, key, id) !== parseCount(count)) return ELEMENTS_MISSING;
-  if (terms.overwrites) keyspace.remove(key);
-  if (keyspace.find(key) === undefined) return quoinPlace.execute(context, [key, NOTHING, stored, expiry]);
+  if (terms.overwrites || keyspace.find(key) === undefined) {
+    // A pipeline goes on after a rejected element. The others stay, because the pipeline may be sent again.
+    if (countWrittenElements(context, key, id) !== parseCount(count)) return ELEMENTS_MISSING;
+    if (terms.overwrites) keyspace.remove(key);
+    return quoinPlace.execute(context, [key, NOTHING, stored, expiry]);
+  }
   discard(context, key, id);
   // Below level 6, a restore has written the metadata also after a rejected element.
   const isRestored =
