@@ -223,8 +223,14 @@ describe('a caller that says that it runs 0.9', () => {
       expect(await cluster.call([frame])).toEqual({ frames: [], isClosed: true });
   });
 
-  test('gets nothing in the name of a shard that has been added and has not started yet', () => {
-    const map = { level: 5, nodes: [{ id: 'n2', incarnation: '' }] } as unknown as ClusterMap;
+  test('gets nothing in the name of a shard that has been added and has not started yet', async () => {
+    const [node] = await new NodeWorld('one node', 1).startAll();
+    const formed = node!.status.map()!;
+    const map: ClusterMap = {
+      ...formed,
+      level: 5,
+      nodes: [{ ...formed.nodes[0]!, id: 'n2', incarnation: '' }],
+    };
     const credentials = {
       secrets: [CLUSTER_SECRET],
       isTrusted: false,
