@@ -1,5 +1,5 @@
 /**
- * Some nodes start with a secret that the others lack, on their own directories or as strangers on empty ones.
+ * Some nodes start with a secret that the others lack, on their own directories or as newcomers on empty ones.
  *
  * Invariant: such a node receives no frame, and so learns nothing and joins nothing.
  */
