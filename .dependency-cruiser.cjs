@@ -82,7 +82,7 @@ const PUBLIC_FILES = {
     quorum/(eventual-buckets journal settings slot-reading statistics)`,
   topology: `
     index names replaced-directory topology chord/(ring-history ring-view rival-directories) managed/(departure own-entry) static/(bucket-numbers shard-map shards)`,
-  config: 'buckets document index parse placeholders schema types units variable-settings',
+  config: 'buckets document index parse placeholders schema secret-text types units variable-settings',
   recovery: `
     collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space
     compactor disk-space-monitor pending-deletions) log-repair/(log-repair lost-records small-files uncut-log)

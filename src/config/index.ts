@@ -1,7 +1,6 @@
 /** Configuration of a node. `types.ts` describes the result, `schema.ts` the accepted input. */
 
 export { parseBucket, parseBucketChanges } from './buckets.js';
-export { splitSecrets } from './cluster-secret.js';
 export { parseEngine } from './parse.js';
 export { checkPasswords, looksLikePlaceholder } from './placeholders.js';
 export { checkConfiguration, parseConfiguration } from './read.js';
