@@ -7,6 +7,8 @@ import { type Content, hasFeature, type Phase } from './recording.js';
 type Command = readonly [name: string, ...args: (string | number | Buffer)[]];
 
 const EXPIRY_MS = Date.UTC(2100, 0, 1);
+/** A node converts an expiry from cluster time to its wall clock, and a start on a busy machine leaves the two slightly apart. */
+const CLOCK_TOLERANCE_MS = 2000;
 /** A small collection is one record from level 2 on, and a large one has a record for each element. */
 const ELEMENTS = { small: 3, large: 60 };
 const MAX_DESCRIPTION_LENGTH = 80;
@@ -122,6 +124,10 @@ function toText(reply: unknown): unknown {
 }
 
 /** Counts are stored apart from elements, and so is the order of a sorted set, so each is read by its own command. */
+function alignExpiry(expiryMs: number): number {
+  return Math.abs(expiryMs - EXPIRY_MS) <= CLOCK_TOLERANCE_MS ? EXPIRY_MS : expiryMs;
+}
+
 async function readValue(redis: Redis, type: string, key: Buffer): Promise<unknown> {
   const read = async <Reply = string[]>(name: string, ...args: (string | number)[]): Promise<Reply> =>
     toText(await redis.callBuffer(name, key, ...args)) as Reply;
@@ -134,8 +140,8 @@ async function readValue(redis: Redis, type: string, key: Buffer): Promise<unkno
       return [await read('SCARD'), (await read('SMEMBERS')).sort()];
     case 'hash': {
       const fields = (await read('HKEYS')).sort();
-      const expiries = await read('HPEXPIRETIME', 'FIELDS', fields.length, ...fields);
-      return [await read('HLEN'), fields, await read('HMGET', ...fields), expiries];
+      const expiries = await read<number[]>('HPEXPIRETIME', 'FIELDS', fields.length, ...fields);
+      return [await read('HLEN'), fields, await read('HMGET', ...fields), expiries.map(alignExpiry)];
     }
     case 'zset': {
       const members = await read('ZRANGE', 0, -1);
@@ -164,7 +170,7 @@ async function describeKey(redis: Redis, key: Buffer): Promise<string> {
     value.length > MAX_DESCRIPTION_LENGTH
       ? `${value.slice(0, 20)}… ${hash('sha1', value).slice(0, 12)}`
       : value;
-  return `${type} ${summary}${expiryMs < 0 ? '' : ` until ${expiryMs}`}`;
+  return `${type} ${summary}${expiryMs < 0 ? '' : ` until ${alignExpiry(expiryMs)}`}`;
 }
 
 async function describeBucket(redis: Redis): Promise<Content[string]> {
