@@ -123,11 +123,11 @@ function toText(reply: unknown): unknown {
   return Buffer.isBuffer(reply) ? reply.toString('latin1') : reply;
 }
 
-/** Counts are stored apart from elements, and so is the order of a sorted set, so each is read by its own command. */
 function alignExpiry(expiryMs: number): number {
   return Math.abs(expiryMs - EXPIRY_MS) <= CLOCK_TOLERANCE_MS ? EXPIRY_MS : expiryMs;
 }
 
+/** Counts are stored apart from elements, and so is the order of a sorted set, so each is read by its own command. */
 async function readValue(redis: Redis, type: string, key: Buffer): Promise<unknown> {
   const read = async <Reply = string[]>(name: string, ...args: (string | number)[]): Promise<Reply> =>
     toText(await redis.callBuffer(name, key, ...args)) as Reply;
