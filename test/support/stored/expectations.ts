@@ -29,16 +29,19 @@ function omitPendingKeys(content: Content): Content {
   return Object.fromEntries(Object.entries(content).map(([bucket, keys]) => [bucket, omit(keys)]));
 }
 
-export function readAllKeys(fleet: Fleet, manifest: Manifest): Promise<Content> {
+export function readAllKeys(fleet: Fleet, manifest: Manifest, recorded?: Content): Promise<Content> {
   return readContent(
     fleet.running().map(({ resp }) => resp),
     listBucketNames(manifest),
+    recorded,
   );
 }
 
 /** No key is missing, changed, or back from its deletion. */
 export async function expectKeys(fleet: Fleet, manifest: Manifest): Promise<void> {
-  expect(omitPendingKeys(await readAllKeys(fleet, manifest))).toEqual(manifest.content.late);
+  expect(omitPendingKeys(await readAllKeys(fleet, manifest, manifest.content.late))).toEqual(
+    manifest.content.late,
+  );
   expect(await readVersions(fleet.running()[0]!.http, Object.keys(manifest.versions))).toEqual(
     manifest.versions,
   );

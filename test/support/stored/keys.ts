@@ -9,6 +9,8 @@ type Command = readonly [name: string, ...args: (string | number | Buffer)[]];
 const EXPIRY_MS = Date.UTC(2100, 0, 1);
 /** A node converts an expiry from cluster time to its wall clock, and a start on a busy machine leaves the two slightly apart. */
 const CLOCK_TOLERANCE_MS = 2000;
+
+type AlignExpiry = (expiryMs: number) => number;
 /** A small collection is one record from level 2 on, and a large one has a record for each element. */
 const ELEMENTS = { small: 3, large: 60 };
 const MAX_DESCRIPTION_LENGTH = 80;
@@ -123,12 +125,20 @@ function toText(reply: unknown): unknown {
   return Buffer.isBuffer(reply) ? reply.toString('latin1') : reply;
 }
 
-function alignExpiry(expiryMs: number): number {
-  return Math.abs(expiryMs - EXPIRY_MS) <= CLOCK_TOLERANCE_MS ? EXPIRY_MS : expiryMs;
+/** Returns a function that replaces an expiry by the recorded one of the key's phase, if the two are that close. */
+function alignExpiries(recorded: Content[string], key: Buffer): AlignExpiry {
+  const [phase] = key.toString('latin1').split(':');
+  const recordedMs = Number(/until (\d+)$/.exec(recorded[`${phase}:expiring`] ?? '')?.[1]);
+  return (expiryMs) => (Math.abs(expiryMs - recordedMs) <= CLOCK_TOLERANCE_MS ? recordedMs : expiryMs);
 }
 
 /** Counts are stored apart from elements, and so is the order of a sorted set, so each is read by its own command. */
-async function readValue(redis: Redis, type: string, key: Buffer): Promise<unknown> {
+async function readValue(
+  redis: Redis,
+  type: string,
+  key: Buffer,
+  alignExpiry: AlignExpiry,
+): Promise<unknown> {
   const read = async <Reply = string[]>(name: string, ...args: (string | number)[]): Promise<Reply> =>
     toText(await redis.callBuffer(name, key, ...args)) as Reply;
   switch (type) {
@@ -163,9 +173,9 @@ async function readValue(redis: Redis, type: string, key: Buffer): Promise<unkno
   }
 }
 
-async function describeKey(redis: Redis, key: Buffer): Promise<string> {
+async function describeKey(redis: Redis, key: Buffer, alignExpiry: AlignExpiry): Promise<string> {
   const [type, expiryMs] = await Promise.all([redis.type(key), redis.pexpiretime(key)]);
-  const value = JSON.stringify(await readValue(redis, type, key));
+  const value = JSON.stringify(await readValue(redis, type, key, alignExpiry));
   const summary =
     value.length > MAX_DESCRIPTION_LENGTH
       ? `${value.slice(0, 20)}… ${hash('sha1', value).slice(0, 12)}`
@@ -173,14 +183,17 @@ async function describeKey(redis: Redis, key: Buffer): Promise<string> {
   return `${type} ${summary}${expiryMs < 0 ? '' : ` until ${alignExpiry(expiryMs)}`}`;
 }
 
-async function describeBucket(redis: Redis): Promise<Content[string]> {
+async function describeBucket(redis: Redis, recorded: Content[string]): Promise<Content[string]> {
   const keys: Buffer[] = [];
   for await (const page of redis.scanBufferStream({ count: 1000 })) keys.push(...(page as Buffer[]));
   // The lock of an interrupted table migration ends with its lease.
   const described = keys
     .filter((key) => !key.includes('{lock:'))
     .sort((one, other) => one.compare(other))
-    .map(async (key) => [key.toString('latin1'), await describeKey(redis, key)] as const);
+    .map(
+      async (key) =>
+        [key.toString('latin1'), await describeKey(redis, key, alignExpiries(recorded, key))] as const,
+    );
   return Object.fromEntries(await Promise.all(described));
 }
 
@@ -188,10 +201,13 @@ async function describeBucket(redis: Redis): Promise<Content[string]> {
 export async function readContent(
   addresses: readonly string[],
   buckets: readonly string[],
+  recorded: Content = {},
 ): Promise<Content> {
   const content: Content = {};
   for (const [index, bucket] of buckets.entries())
-    content[bucket] = await withRedis(addresses[index % addresses.length]!, bucket, describeBucket);
+    content[bucket] = await withRedis(addresses[index % addresses.length]!, bucket, (redis) =>
+      describeBucket(redis, recorded[bucket] ?? {}),
+    );
   return content;
 }
 
