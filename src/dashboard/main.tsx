@@ -3,10 +3,12 @@ import { effect } from '@preact/signals';
 import { render } from 'preact';
 import { App } from './app.js';
 import { overview, pollCluster } from './cluster.js';
+import { ignoreRepeatedClick } from './double-clicks.js';
 import './style.css';
 import './data.css';
 import './structures/structures.css';
 
+addEventListener('click', ignoreRepeatedClick, { capture: true });
 render(<App />, document.body);
 void pollCluster();
 
