@@ -49,8 +49,6 @@ export type {
   AcquiredLock,
   ElectionOptions,
   HeldLock,
-  JobOptions,
-  JobRun,
   LockOptions,
   ScheduledJob,
   ScheduledRun,
@@ -64,9 +62,9 @@ export type { Store } from './client/store.js';
 export { isNull, range } from './client/tables/lookups/conditions.js';
 export type * from './client/tables/types.js';
 export type * from './client/transactions/types.js';
-export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
+export { type EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export type { OpenedStore } from './embed/directory-store.js';
-export { EmbeddedNode } from './embed/embedded-node.js';
+export type { EmbeddedNode } from './embed/embedded-node.js';
 export { Quoin } from './embed/lazy/quoin.js';
 export { type OpenOptions, open } from './embed/open.js';
 export { type StartNodeOptions, startNode } from './embed/start.js';

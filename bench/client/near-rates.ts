@@ -86,7 +86,7 @@ export async function measureNearRates(
   try {
     await measureVariant('embedded', embedded.bucket('default', NEAR), embedded.bucket(), measure);
   } finally {
-    await embedded.stop();
+    await embedded.close();
   }
   return figures;
 }

@@ -29,12 +29,8 @@ Begin with [\`Quoin\`](../develop/open.md), [\`Store\`](#store) and [\`Bucket\`]
 This page is generated from the source with TypeDoc, by \`npm run docs:api\`.`;
 
 function formatComment(comment: Comment | undefined): string {
-  const deprecation = comment?.getTag('@deprecated');
-  const text =
-    deprecation === undefined
-      ? Comment.combineDisplayParts(comment?.summary).replace(/```.*?```/gs, '')
-      : `Deprecated. ${Comment.combineDisplayParts(deprecation.content)}`;
-  return text
+  return Comment.combineDisplayParts(comment?.summary)
+    .replace(/```.*?```/gs, '')
     .replace(/\s+/g, ' ')
     .trim()
     .replace(/\bdocs\/([\w/-]+\.md)(?!`)/g, '[$1](../$1)');

@@ -1,8 +1,8 @@
 /**
  * How client commands reach a cluster: by `--url redis://[user:password@]host:port[/bucket]` or `http://host:port` (with TLS
  * `rediss://` and `https://`), given several times or with commas, else by `QUOIN_URL`, else at the addresses of `quoin up`. One
- * node that answers is enough: it reports the other nodes and the address of its HTTP server, which the commands use. `--http`
- * names that server directly. When no HTTP server can be reached, commands on keys use the Redis protocol.
+ * node that answers is enough: it reports the other nodes and the address of its HTTP server, which the commands use. When
+ * no HTTP server can be reached, commands on keys use the Redis protocol.
  *
  * `quoin get` tries the Redis protocol first. The HTTP client is loaded only when a command needs it, because loading it takes
  * longer than the request.
@@ -29,7 +29,6 @@ import { formatDuration, parseDurationMs } from '../config/units.js';
 import { readWholeFile } from '../env/real/platform/busy-files.js';
 import type { ClusterClient } from './clients/cluster-client.js';
 import type { Commands, CommandsOptions } from './clients/resp-commands.js';
-import { readHttpAddress } from './http-address.js';
 import type { CliIo } from './io.js';
 import type { KeyStore } from './key-store.js';
 
@@ -47,7 +46,6 @@ const NEEDS_HTTP =
 export interface ConnectionOptions {
   readonly url?: string;
   readonly bucket?: string;
-  readonly http?: string;
   readonly user?: string;
   readonly ca?: string;
   readonly cert?: string;
@@ -85,13 +83,19 @@ export function integerOption(min: number, max: number): (text: string) => numbe
   };
 }
 
+function rejectHttpOption(): never {
+  throw new QuoinError('USAGE', 'the option --http no longer exists', {
+    remedy: 'Use --url http://HOST:PORT.',
+  });
+}
+
 /** Adds the options of every command that talks to a cluster. */
 export function withConnection(command: Command): Command {
   return command
     .addOption(
       new Option(
         '--url <urls>',
-        `nodes to connect to, redis://host:port or http://host:port, separated by commas, or a directory such as ./data (or QUOIN_URL; default ${DEFAULT_URL} and the next two ports); quoin:// is deprecated: use redis://`,
+        `nodes to connect to, redis://host:port or http://host:port, separated by commas, or a directory such as ./data (or QUOIN_URL; default ${DEFAULT_URL} and the next two ports)`,
       ).argParser((text: string, before?: string) => (before === undefined ? text : `${before},${text}`)),
     )
     .option(
@@ -101,15 +105,12 @@ export function withConnection(command: Command): Command {
     .option('--ca <file>', 'CA certificate of the nodes, for rediss:// (or QUOIN_CA)')
     .option('--cert <file>', "the client's certificate, for nodes that require one (or QUOIN_CERT)")
     .option('--key <file>', 'its private key (or QUOIN_KEY; default: in the file of --cert)')
+    .addOption(new Option('--http <address>').hideHelp().argParser(rejectHttpOption))
     .addOption(durationWithDefault('--timeout <duration>', 'how long to wait for a response', 15_000));
 }
 
 export function withBucket(command: Command): Command {
   return withConnection(command).option('--bucket <name>', 'bucket to use');
-}
-
-export function withHttp(command: Command): Command {
-  return withConnection(command).option('--http <address>', 'deprecated: use --url http://host:port');
 }
 
 interface Target extends TypedSeed {
@@ -212,13 +213,6 @@ async function locateRedisPorts(response: SeedResponse, targets: readonly Target
   return { seeds: [first, ...others], clusterId, isBehindTunnel, isForwarded: sharedPort === 'forwarded' };
 }
 
-/** Returns the address and the login for `--http`. A scheme in its value takes precedence over that of the Redis addresses. */
-function parseHttpTarget(http: string, target: Target, options: NodeOptions, io: CliIo): Target {
-  const { address, scheme } = readHttpAddress('--http', http);
-  const tls = scheme === 'https' ? (readTlsFiles(options, io) ?? {}) : undefined;
-  return { ...target, ...splitAddress(address), isHttp: true, ...(scheme === undefined ? {} : { tls }) };
-}
-
 /** Runs `action` with a Redis protocol client for the cluster, and always closes its connections afterwards. */
 async function useCommands<Result>(
   location: CommandsOptions,
@@ -263,9 +257,8 @@ export async function withCluster<Result>(
   io: CliIo,
   action: (cluster: ClusterClient, seed: SeedResponse) => Promise<Result>,
 ): Promise<Result> {
-  const { http, timeout: timeoutMs } = options;
-  const targets = parseTargets(options, io);
-  const typed = http === undefined ? targets : [parseHttpTarget(http, targets[0]!, options, io)];
+  const { timeout: timeoutMs } = options;
+  const typed = parseTargets(options, io);
   const seed = await querySeeds(typed, timeoutMs);
   const found = await findHttpServer(seed, timeoutMs).catch((error: unknown) => {
     if (!(error instanceof QuoinError) || error.code !== 'UNREACHABLE' || seed.sharedPort !== undefined)

@@ -49,7 +49,7 @@ export interface ConnectOptions {
    * `rediss://` and `https://`, and one string may list several, separated by commas. One address is enough to discover all
    * nodes; with several, even the first call can fail over. An HTTP address may be that of a `quoin proxy`. Credentials go before
    * the host, as in `redis://app:secret@db-1:7001`, or in `username` and `password`. Browsers and edge runtimes need HTTP
-   * addresses. The scheme `quoin://` is deprecated: use `redis://`.
+   * addresses.
    */
   readonly nodes: readonly string[];
   /** The user to log in as on every node. Default: the user in an address, else the default user. */

@@ -39,8 +39,6 @@ export type {
   AcquiredLock,
   ElectionOptions,
   HeldLock,
-  JobOptions,
-  JobRun,
   LockOptions,
   ScheduledJob,
   ScheduledRun,

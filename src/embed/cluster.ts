@@ -43,7 +43,7 @@ import {
   withSecrets,
 } from './cluster-files/secret-file.js';
 import { checkStoreDirectory, holdsStore, holdsWholeStore } from './directory-path.js';
-import { EmbeddedNode } from './embedded-node.js';
+import { type EmbeddedNode, WorkerNode } from './embedded-node.js';
 import { addressesFrom, freeAddresses, START_ATTEMPTS } from './ports.js';
 import { type StartNodeOptions, toNodeConfiguration } from './start.js';
 import { startNodeWorker } from './start-worker.js';
@@ -87,18 +87,27 @@ export interface StartClusterOptions {
   readonly logger?: Logger;
 }
 
-/** Several nodes in one process. */
-export class EmbeddedCluster implements Store {
+/** Several nodes in one process, as `startCluster` returns them. */
+export interface EmbeddedCluster extends Store {
   readonly nodes: readonly EmbeddedNode[];
+  /** The address of the first running node, for Redis clients. */
+  readonly url: string | undefined;
+  /** A handle on a bucket, through the first running node. Throws WRONG_ARGUMENTS for an invalid name or options. */
+  bucket(name?: string, options?: HandleOptions): Bucket;
+  /** Stops all nodes and removes a temporary directory. */
+  close(): Promise<void>;
+}
+
+class WorkerCluster implements EmbeddedCluster {
+  readonly nodes: readonly WorkerNode[];
   readonly #temporary: TemporaryDirectory | undefined;
   readonly #computations = new Computations();
   readonly #nearCaches = new NearCaches();
   readonly #channels: ClientChannels;
   readonly #closing = new AbortController();
 
-  /** Applications call `startCluster`. */
   constructor(
-    nodes: readonly EmbeddedNode[],
+    nodes: readonly WorkerNode[],
     temporary: TemporaryDirectory | undefined,
     security: NodeConfiguration['security'],
   ) {
@@ -110,12 +119,10 @@ export class EmbeddedCluster implements Store {
     );
   }
 
-  /** The address of the first running node, for Redis clients. */
   get url(): string | undefined {
     return this.nodes.find(({ running }) => running)?.url;
   }
 
-  /** A handle on a bucket, through the first running node. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
     const caller: CallSender = (...call) => {
       const node = this.nodes.find(({ running }) => running);
@@ -152,16 +159,10 @@ export class EmbeddedCluster implements Store {
     return this.#channels.subscribe(channel, options);
   }
 
-  /** @deprecated Use `close`. */
-  stop(): Promise<void> {
-    return this.close();
-  }
-
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Stops all nodes and removes a temporary directory. */
   async close(): Promise<void> {
     this.#closing.abort();
     this.#channels.close();
@@ -306,15 +307,15 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   const temporary = dir === undefined ? new TemporaryDirectory('quoin-') : undefined;
   const directory = dir ?? temporary?.path ?? '';
   const lock = dir === undefined ? undefined : await lockLayout(dir);
-  const nodes: EmbeddedNode[] = [];
-  const cluster = new EmbeddedCluster(nodes, temporary, first?.security);
+  const nodes: WorkerNode[] = [];
+  const cluster = new WorkerCluster(nodes, temporary, first?.security);
   try {
     // Written before the cluster can form: a formed cluster cannot be used without it.
     if (dir !== undefined) await writeLayout(dir, layout);
     const members = withClusterSecret(await configurations(directory), dir);
     for (const configuration of members)
       nodes.push(
-        new EmbeddedNode(configuration, {
+        new WorkerNode(configuration, {
           logger,
           startThread: (start) => startNodeWorker(start, members.length),
         }),

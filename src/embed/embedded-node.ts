@@ -72,6 +72,42 @@ const CLOCK = new RealClock();
 /** The number of flushes that the nodes of this thread have deferred, and that have not run yet. */
 let deferredFlushes = 0;
 
+/** A node inside this process, as `startNode` returns it. */
+export interface EmbeddedNode extends Store {
+  readonly id: string;
+  readonly dataDir: string;
+  /** Resolves when the node has ended: with undefined when that was requested, otherwise with the reason. Never rejects. */
+  readonly ended: Promise<QuoinError | undefined>;
+  /** Addresses for Redis clients, HTTP clients and peers. Throws STARTING before the node has started. */
+  readonly addresses: NodeAddresses;
+  /** The address at which Redis clients on this machine reach the node, once it has started. */
+  readonly url: string | undefined;
+  /** False once the node has ended or is stopping. */
+  readonly running: boolean;
+  /** A human-readable reason why `ready()` or `leave()` has not resolved, or undefined if nothing blocks them. */
+  readonly waitingFor: string | undefined;
+  /** Resolves when the servers are open (the cluster may still be forming); rejects when the node cannot start. */
+  started(): Promise<void>;
+  /**
+   * Resolves when every group has a leader: requests are answered from now on. Rejects when the node ends before, and with
+   * TIMEOUT, which says what is missing, when that takes longer than `timeoutMs` (default: no limit).
+   */
+  ready(timeoutMs?: number): Promise<void>;
+  /**
+   * Hands the node's data to the other nodes and leaves the cluster. Resolves when the node holds nothing and has stopped; until
+   * then it answers calls. Rejects with LAST_NODE when no other node would store data or answer clients, and the node keeps running.
+   * An abort ends the wait, but not a removal that the cluster has already decided.
+   */
+  leave(options?: CallOptions): Promise<void>;
+  /** A handle on a bucket. The first call shows whether the bucket exists. Throws WRONG_ARGUMENTS for an invalid name or options. */
+  bucket(name?: string, options?: HandleOptions): Bucket;
+  /**
+   * Hands leadership over, stops the node and its thread. Resolves when both have ended, even when the node had failed. Calls in
+   * flight are rejected: with OUTCOME_UNKNOWN where a write may have happened.
+   */
+  close(): Promise<void>;
+}
+
 /** The subset of a worker thread's interface that is used here. Tests supply their own implementation. */
 export interface NodeThread {
   postMessage(message: ToWorker, transfer?: readonly (ArrayBuffer | MessagePort)[]): void;
@@ -83,13 +119,11 @@ export interface NodeThread {
   unref?(): void;
 }
 
-export interface EmbeddedNodeOptions {
+export interface WorkerNodeOptions {
   /** Gets the node's log lines of `log.level` and above. Default: they are dropped. */
   readonly logger?: Logger | undefined;
   readonly opensPorts?: boolean;
-  /** @internal */
   readonly sharedLock?: WorkerStart['sharedLock'];
-  /** @internal */
   readonly restartLock?: WorkerStart['restartLock'];
   /** The data directory of an ephemeral node, which is removed when the node ends. */
   readonly temporary?: TemporaryDirectory;
@@ -105,10 +139,9 @@ interface PendingCall {
   sent: boolean;
 }
 
-export class EmbeddedNode implements Store {
+export class WorkerNode implements EmbeddedNode {
   readonly id: string;
   readonly dataDir: string;
-  /** Resolves when the node has ended: with undefined when that was requested, otherwise with the reason. Never rejects. */
   readonly ended: Promise<QuoinError | undefined>;
   readonly #thread: NodeThread;
   readonly #logger: Logger;
@@ -144,8 +177,7 @@ export class EmbeddedNode implements Store {
   #exited = false;
   readonly #listeners = new Set<() => void>();
 
-  /** @deprecated Use `startNode`, which checks the configuration and waits for the start. */
-  constructor(configuration: NodeConfiguration, options: EmbeddedNodeOptions = {}) {
+  constructor(configuration: NodeConfiguration, options: WorkerNodeOptions = {}) {
     this.id = configuration.node.id;
     this.dataDir = configuration.node.dataDir;
     this.#logger = options.logger ?? SILENT_LOGGER;
@@ -185,57 +217,40 @@ export class EmbeddedNode implements Store {
     });
   }
 
-  /** Addresses for Redis clients, HTTP clients and peers. Throws STARTING before the node has started. */
   get addresses(): NodeAddresses {
     if (this.#addresses === undefined)
       throw new QuoinError('STARTING', 'the node has no addresses before it has started');
     return this.#addresses;
   }
 
-  /** The address at which Redis clients on this machine reach the node, once it has started. */
   get url(): string | undefined {
     if (!this.#opensPorts || this.#addresses === undefined) return undefined;
     const { host, port } = splitAddress(this.#addresses.resp);
     return `${this.#scheme}://${formatAddress(isWildcardHost(host) ? '127.0.0.1' : host, port)}`;
   }
 
-  /** False once the node has ended or is stopping. */
   get running(): boolean {
     return this.#failure === undefined && !this.#stopping;
   }
 
-  /**
-   * Why the node does not respond any more.
-   * @internal
-   * @deprecated Only Quoin itself should use this.
-   */
+  /** Why the node does not respond any more. */
   get failure(): QuoinError | undefined {
     return this.#failure;
   }
 
-  /**
-   * DIRECTORY_LOST, if the node has ended for that reason.
-   * @internal
-   * @deprecated Only Quoin itself should use this.
-   */
+  /** DIRECTORY_LOST, if the node has ended for that reason. */
   get loss(): QuoinError | undefined {
     return this.#failure?.code === 'DIRECTORY_LOST' ? this.#failure : undefined;
   }
 
-  /** A human-readable reason why `ready()` or `leave()` has not resolved, or undefined if nothing blocks them. */
   get waitingFor(): string | undefined {
     return this.running ? this.#wait.reason : undefined;
   }
 
-  /** Resolves when the servers are open (the cluster may still be forming); rejects when the node cannot start. */
   async started(): Promise<void> {
     await this.#until(() => this.#addresses !== undefined, undefined);
   }
 
-  /**
-   * Resolves when every group has a leader: requests are answered from now on. Rejects when the node ends before, and with
-   * TIMEOUT, which says what is missing, when that takes longer than `timeoutMs` (default: no limit).
-   */
   async ready(timeoutMs?: number): Promise<void> {
     const waiting = this.#until(() => this.#ready, timeoutMs);
     await (Number.isFinite(timeoutMs) ? waiting : this.#warnWhile(waiting));
@@ -253,11 +268,6 @@ export class EmbeddedNode implements Store {
     return this.bucket(policy.name);
   }
 
-  /**
-   * Hands the node's data to the other nodes and leaves the cluster. Resolves when the node holds nothing and has stopped; until
-   * then it answers calls. Rejects with LAST_NODE when no other node would store data or answer clients, and the node keeps running.
-   * An abort ends the wait, but not a removal that the cluster has already decided.
-   */
   async leave({ signal }: CallOptions = {}): Promise<void> {
     const leaving = async (): Promise<void> => {
       try {
@@ -274,7 +284,6 @@ export class EmbeddedNode implements Store {
     await this.#warnWhile(signal === undefined ? leaving() : unlessAborted(leaving(), signal));
   }
 
-  /** A handle on a bucket. The first call shows whether the bucket exists. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
     const caller: CallSender = (...call) => this.call(...call);
     const bucket = new BucketHandle(
@@ -296,10 +305,6 @@ export class EmbeddedNode implements Store {
     return this.#channels.subscribe(channel, options);
   }
 
-  /**
-   * Hands leadership over, stops the node and its thread. Resolves when both have ended, even when the node had failed. Calls in
-   * flight are rejected: with OUTCOME_UNKNOWN where a write may have happened.
-   */
   async close(): Promise<void> {
     this.#closing.abort();
     this.#channels.close();
@@ -314,20 +319,11 @@ export class EmbeddedNode implements Store {
     clearTimeout(deadline);
   }
 
-  /** @deprecated Use `close`. */
-  stop(): Promise<void> {
-    return this.close();
-  }
-
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /**
-   * Stops the node while this thread exits, and can no longer await anything. Returns whether the node has closed its files.
-   * @internal
-   * @deprecated Only Quoin itself should use this.
-   */
+  /** Stops the node while this thread exits, and can no longer await anything. Returns whether the node has closed its files. */
   stopBlocking(): boolean {
     if (!this.running) return false;
     this.#stopping = true;
@@ -335,30 +331,18 @@ export class EmbeddedNode implements Store {
     return Atomics.wait(this.#stopped, 0, 0, this.#stopTimeoutMs) !== 'timed-out';
   }
 
-  /**
-   * Sets whether the node's thread keeps the process alive.
-   * @internal
-   * @deprecated Only Quoin itself should use this.
-   */
+  /** Sets whether the node's thread keeps the process alive. */
   setHoldsProcess(holdsProcess: boolean): void {
     if (holdsProcess) this.#thread.ref?.();
     else this.#thread.unref?.();
   }
 
-  /**
-   * Writes a backup to an absolute path.
-   * @internal
-   * @deprecated Only Quoin itself should use this.
-   */
+  /** Writes a backup to an absolute path. */
   writeBackup(file: string, signal: AbortSignal): Promise<void> {
     return this.#request({ kind: 'backup', file }, signal);
   }
 
-  /**
-   * Opens a connection for publish and subscribe. Returns undefined if the node has a Redis port for that.
-   * @internal
-   * @deprecated Only Quoin itself should use this.
-   */
+  /** Opens a connection for publish and subscribe. Returns undefined if the node has a Redis port for that. */
   connectToThread(): Socket | undefined {
     if (this.#opensPorts) return undefined;
     const { port1, port2 } = new MessageChannel();
@@ -366,11 +350,7 @@ export class EmbeddedNode implements Store {
     return toThreadSocket(port1);
   }
 
-  /**
-   * Runs one internal command; bucket handles are based on this.
-   * @internal
-   * @deprecated Only Quoin itself should use this.
-   */
+  /** Runs one internal command; bucket handles are based on this. */
   call(
     bucket: string,
     command: CommandName,

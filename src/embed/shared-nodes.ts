@@ -16,13 +16,13 @@ import {
   type LockIdentity,
   readLockIdentity,
 } from '../env/real/locking/held-lock.js';
-import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
+import { WorkerNode, type WorkerNodeOptions } from './embedded-node.js';
 import { stopAtProcessEnd } from './lazy/process-end.js';
 
 const TABLE = Symbol.for('quoin.shared-nodes');
 
 interface SharedNode {
-  readonly starting: Promise<EmbeddedNode>;
+  readonly starting: Promise<WorkerNode>;
   /** The options with which the node was started, as a JSON object. */
   readonly settings: string;
   references: number;
@@ -33,7 +33,7 @@ interface SharedNode {
 }
 
 export interface NodeReference {
-  readonly node: EmbeddedNode;
+  readonly node: WorkerNode;
   /** Stops the node if this was its last reference. Call it once. */
   release(): Promise<void>;
 }
@@ -74,7 +74,7 @@ function tryReadLockIdentity(directory: string): LockIdentity | undefined {
 export async function referenceNode(
   directory: string,
   settings: string,
-  start: () => Promise<EmbeddedNode>,
+  start: () => Promise<WorkerNode>,
   holdsProcess = true,
 ): Promise<NodeReference> {
   const table = getTable();
@@ -114,10 +114,10 @@ export async function referenceNode(
 /** An abort stops a node that is not ready yet, which may wait for its cluster without end. */
 export async function startReadyNode(
   configuration: NodeConfiguration,
-  options: EmbeddedNodeOptions,
+  options: WorkerNodeOptions,
   signal?: AbortSignal,
-): Promise<EmbeddedNode> {
-  const node = new EmbeddedNode(configuration, options);
+): Promise<WorkerNode> {
+  const node = new WorkerNode(configuration, options);
   try {
     await (signal === undefined ? node.ready() : unlessAborted(node.ready(), signal));
   } catch (error) {
@@ -134,8 +134,8 @@ export async function startReadyNode(
 /** Starts a node, and releases the lock once its thread has ended. */
 export async function startHoldingLock(
   lock: TakenLock,
-  start: (held: HeldLockFile) => Promise<EmbeddedNode>,
-): Promise<EmbeddedNode> {
+  start: (held: HeldLockFile) => Promise<WorkerNode>,
+): Promise<WorkerNode> {
   try {
     const node = await start(lock.held);
     stopAtProcessEnd(node, () => lock.release());

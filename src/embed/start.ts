@@ -4,7 +4,7 @@ import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { checkStoreDirectory } from './directory-path.js';
-import { EmbeddedNode } from './embedded-node.js';
+import { type EmbeddedNode, WorkerNode } from './embedded-node.js';
 import { isEphemeral, newEphemeralId } from './ephemeral.js';
 import type { NodeSettings } from './node-settings.js';
 import { freePorts, START_ATTEMPTS } from './ports.js';
@@ -78,8 +78,8 @@ export async function withPorts(configuration: NodeConfiguration): Promise<NodeC
 /** Starts a node with free ports for its ports 0. Another program may take one before the node listens, so it then tries others. */
 export async function startOnFreePorts(
   configuration: NodeConfiguration,
-  start: (bound: NodeConfiguration) => Promise<EmbeddedNode>,
-): Promise<EmbeddedNode> {
+  start: (bound: NodeConfiguration) => Promise<WorkerNode>,
+): Promise<WorkerNode> {
   const given = Object.values(configuration.listen);
   for (let attempt = 1; ; attempt++) {
     const bound = await withPorts(configuration);
@@ -101,7 +101,7 @@ export async function startOnFreePorts(
 /** An ephemeral node takes free ports unless it is given some, so that several can run on one machine. */
 export const ANY_PORT = '127.0.0.1:0';
 
-async function waitUntilStarted(node: EmbeddedNode): Promise<EmbeddedNode> {
+async function waitUntilStarted(node: WorkerNode): Promise<WorkerNode> {
   try {
     await node.started();
     return node;
@@ -111,7 +111,7 @@ async function waitUntilStarted(node: EmbeddedNode): Promise<EmbeddedNode> {
   }
 }
 
-async function startEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
+async function startEmbeddedNode(options: StartNodeOptions): Promise<WorkerNode> {
   const given = await toNodeConfiguration(options, 'startNode');
   const embedding = { logger: options.logger };
   const choose = (server: 'resp' | 'http' | 'grpc'): string =>
@@ -119,13 +119,13 @@ async function startEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNod
   const listen = { ...given.listen, resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };
   if (!isEphemeral(options.node, { ...given, listen })) {
     checkStoreDirectory(options.node?.dataDir ?? relative('.', given.node.dataDir));
-    return await startOnFreePorts(given, (bound) => waitUntilStarted(new EmbeddedNode(bound, embedding)));
+    return await startOnFreePorts(given, (bound) => waitUntilStarted(new WorkerNode(bound, embedding)));
   }
   return await startOnFreePorts({ ...given, listen }, (bound) => {
     const id = newEphemeralId(given);
     const temporary = new TemporaryDirectory('quoin-coordinator-');
     const node = { ...bound.node, id, dataDir: temporary.path };
-    return waitUntilStarted(new EmbeddedNode({ ...bound, node }, { ...embedding, temporary }));
+    return waitUntilStarted(new WorkerNode({ ...bound, node }, { ...embedding, temporary }));
   });
 }
 

@@ -12,7 +12,7 @@ import { ClientChannels } from '../client/channels/channels.js';
 import { unlessAborted } from '../client/signals.js';
 import { defer } from '../client/timers.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
-import type { EmbeddedNode } from '../embed/embedded-node.js';
+import type { WorkerNode } from '../embed/embedded-node.js';
 import { CHANGED, JOIN_LOCK_QUEUE, WAIT_UNTIL_READY, WATCH } from '../embed/packet.js';
 import { type CallSender, WorkerTransport } from '../embed/worker-transport.js';
 import { MovableClock } from './movable-clock.js';
@@ -48,15 +48,15 @@ function grantsLock(reply: unknown): boolean {
 export class Generation {
   readonly clock = new MovableClock();
   readonly channels: ClientChannels;
-  readonly nodes: Map<string, EmbeddedNode>;
+  readonly nodes: Map<string, WorkerNode>;
   readonly isolated = new Set<string>();
   readonly #thread: TestThread;
   readonly #computations = new Computations();
   readonly #ending = new AbortController();
   /** Calls that a node answers without waiting for another client. */
-  readonly #busy = new Map<Promise<unknown>, EmbeddedNode>();
+  readonly #busy = new Map<Promise<unknown>, WorkerNode>();
   /** Calls that wait for a lock or an element. */
-  readonly #blocked = new Map<Promise<unknown>, EmbeddedNode>();
+  readonly #blocked = new Map<Promise<unknown>, WorkerNode>();
   #busyCalls = 0;
   /** Counts the waits for a lock that have ended with the lock, or with an error. */
   #decidedLockWaits = 0;
@@ -72,12 +72,12 @@ export class Generation {
     return this.#ending.signal;
   }
 
-  get #connected(): EmbeddedNode[] {
+  get #connected(): WorkerNode[] {
     return [...this.nodes.values()].filter(({ id, running }) => running && !this.isolated.has(id));
   }
 
   /** Returns the node with this id or, without an id, the first running node that is not isolated. Throws CLOSED if there is none. */
-  node(id?: string): EmbeddedNode {
+  node(id?: string): WorkerNode {
     this.ended.throwIfAborted();
     const node = id === undefined ? this.#connected[0] : this.nodes.get(id);
     if (node === undefined) throw new QuoinError('CLOSED', 'all test nodes are killed or isolated');
@@ -128,13 +128,13 @@ export class Generation {
     for (const id of this.nodes.keys()) this.#thread.disconnect(id, reason);
   }
 
-  #hasMajority(node: EmbeddedNode): boolean {
+  #hasMajority(node: WorkerNode): boolean {
     const connected = this.#connected;
     return connected.includes(node) && 2 * connected.length > this.nodes.size;
   }
 
   /** Without a majority a call takes until its timeout, which the clock must not wait for. */
-  #listAnswerable(calls: ReadonlyMap<Promise<unknown>, EmbeddedNode>): Promise<unknown>[] {
+  #listAnswerable(calls: ReadonlyMap<Promise<unknown>, WorkerNode>): Promise<unknown>[] {
     return [...calls].flatMap(([result, node]) => (this.#hasMajority(node) ? [result] : []));
   }
 

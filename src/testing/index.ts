@@ -9,7 +9,7 @@
  * await store.bucket().set('session', 'ada', { ttlMs: 60_000 });
  * await store.clock.advance(60_000);
  * console.log(await store.bucket().has('session'));
- * await store.stop();
+ * await store.close();
  * ```
  *
  * @module quoin/testing

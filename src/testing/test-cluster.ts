@@ -97,20 +97,15 @@ export class RunningTestCluster implements TestCluster {
     });
   }
 
-  async stop(): Promise<void> {
+  async close(): Promise<void> {
     this.#substitution?.stop();
     this.#generation.end('the test store was stopped');
     this.#clearNearCaches();
     await this.#thread.stop();
   }
 
-  /** The same as `stop`. */
-  close(): Promise<void> {
-    return this.stop();
-  }
-
   [Symbol.asyncDispose](): Promise<void> {
-    return this.stop();
+    return this.close();
   }
 
   leader(): Promise<string> {

@@ -1,5 +1,5 @@
 /**
- * The test's side of the nodes' thread. Each node appears as an `EmbeddedNode`, so calls behave as they do in production.
+ * The test's side of the nodes' thread. Each node appears as an `WorkerNode`, so calls behave as they do in production.
  *
  * Invariant: every command and every call settles, even when the thread dies.
  */
@@ -9,7 +9,7 @@ import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { ProcessHold } from '../client/lazy/process-hold.js';
 import { defaultConfiguration } from '../config/types.js';
-import { EmbeddedNode, type NodeThread } from '../embed/embedded-node.js';
+import { type NodeThread, WorkerNode } from '../embed/embedded-node.js';
 import type { FromWorker, ToWorker } from '../embed/protocol.js';
 import { startWorker } from '../embed/start-worker.js';
 import type { FromTestWorker, TestCommand, TestCommandResult, TestStart, ToTestWorker } from './protocol.js';
@@ -67,14 +67,14 @@ export class TestThread {
   }
 
   /** Returns a handle on the node's current process. */
-  connect(id: string): EmbeddedNode {
+  connect(id: string): WorkerNode {
     const channel = new NodeChannel((message: ToWorker, transfer = []) => {
       if (message.kind === 'calls')
         this.#worker.postMessage({ ...message, node: id } satisfies ToTestWorker, [...transfer]);
     });
     this.#channels.set(id, channel);
     const defaults = defaultConfiguration();
-    return new EmbeddedNode({ ...defaults, node: { ...defaults.node, id } }, { startThread: () => channel });
+    return new WorkerNode({ ...defaults, node: { ...defaults.node, id } }, { startThread: () => channel });
   }
 
   /** Rejects the calls that are in flight at a node, and all later ones through the same handle. */

@@ -47,8 +47,6 @@ export interface TestStore extends Store {
   reset(): Promise<void>;
   /** Ends the store and closes its connections. */
   close(): Promise<void>;
-  /** @deprecated Use `close`. */
-  stop(): Promise<void>;
 }
 
 /** One node of a test cluster. Unlike the cluster's own, its `url` and handles do not fail over. */

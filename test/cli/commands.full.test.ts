@@ -91,7 +91,7 @@ describe('the command line', () => {
     [['put', 'a', 'b', '--if-absent', '--if-present']],
     [['get', 'a', '--url', 'ftp://127.0.0.1:1']],
     [['get', 'a', '--url', 'redis://[']],
-    [['bucket', 'list', '--http', 'nowhere']],
+    [['get', 'a', '--url', 'quoin://127.0.0.1:1']],
     [['bucket', 'update', 'a']],
     [['proxy']],
     [['completion', 'powershell']],
@@ -166,7 +166,7 @@ describe('the command line', () => {
     const outcome = await quoin(['get', 'a', '--url', 'redis://127.0.0.1:1']);
     expectFailure(outcome, 1, 'UNREACHABLE');
     expect(outcome.err).toContain('127.0.0.1:1');
-    expectFailure(await quoin(['bucket', 'list', '--http', '127.0.0.1:1']), 1, 'UNREACHABLE');
+    expectFailure(await quoin(['bucket', 'list', '--url', 'http://127.0.0.1:1']), 1, 'UNREACHABLE');
   });
 
   test('gives up on a server that stays silent', async () => {
@@ -287,10 +287,14 @@ describe('a client command', () => {
     expectFailure(await call('bucket', 'drop', 'absent', '--yes'), 1, 'UNKNOWN_BUCKET');
   });
 
-  test('finds the HTTP address by itself or takes it from --http', async () => {
-    expect((await call('bucket', 'list', '--http', http.address, '--url', 'redis://127.0.0.1:1')).code).toBe(
-      0,
-    );
+  test('takes an HTTP address from --url', async () => {
+    expect((await call('bucket', 'list', '--url', `http://${http.address}`)).code).toBe(0);
+  });
+
+  test('names the successor of --http', async () => {
+    const outcome = await call('bucket', 'list', '--http', http.address);
+    expectFailure(outcome, 2, 'USAGE');
+    expect(outcome.err).toContain('--url http://HOST:PORT');
   });
 });
 

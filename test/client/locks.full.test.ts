@@ -62,7 +62,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
         key: 'gate',
       });
       expect(Object.keys(held)).toEqual(['signal', 'token']);
-      await changes.begun;
+      await changes.ready();
     }
     expect([await bucket.lock('gate', () => 1), (await changes.next()).done]).toEqual([1, true]);
   });

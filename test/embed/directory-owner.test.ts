@@ -8,7 +8,7 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { defaultConfiguration } from '../../src/config/index.js';
 import { createDirectoryStore } from '../../src/embed/directory-store.js';
-import { EmbeddedNode } from '../../src/embed/embedded-node.js';
+import { WorkerNode } from '../../src/embed/embedded-node.js';
 import { JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE } from '../../src/embed/packet.js';
 import type { ToWorker } from '../../src/embed/protocol.js';
 import { referenceNode } from '../../src/embed/shared-nodes.js';
@@ -43,15 +43,15 @@ beforeEach(() => {
   threads = [];
 });
 
-async function start(): Promise<EmbeddedNode> {
+async function start(): Promise<WorkerNode> {
   const thread = new ScriptedThread();
   threads.push(thread);
   const defaults = defaultConfiguration();
   const configuration = { ...defaults, node: { ...defaults.node, dataDir: directory } };
-  return new EmbeddedNode(configuration, { startThread: () => thread });
+  return new WorkerNode(configuration, { startThread: () => thread });
 }
 
-const failStart = (): Promise<EmbeddedNode> => Promise.reject(new QuoinError('DISK_FAILED', 'no start'));
+const failStart = (): Promise<WorkerNode> => Promise.reject(new QuoinError('DISK_FAILED', 'no start'));
 
 describe('the stores of a directory in one process', () => {
   const open = async () => createDirectoryStore(await referenceNode(directory, '', start), undefined);

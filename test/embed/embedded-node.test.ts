@@ -7,7 +7,7 @@ import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { LogFields, Logger } from '../../src/base/logger.js';
 import { defaultConfiguration } from '../../src/config/index.js';
-import { EmbeddedNode, type EmbeddedNodeOptions, type NodeThread } from '../../src/embed/embedded-node.js';
+import { type NodeThread, WorkerNode, type WorkerNodeOptions } from '../../src/embed/embedded-node.js';
 import { type EmbeddedCall, ResponseWriter, readCalls } from '../../src/embed/packet.js';
 import type { FromWorker, ToWorker, WorkerStart } from '../../src/embed/protocol.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
@@ -62,10 +62,10 @@ beforeEach(() => {
   directory = createTestDirectory();
 });
 
-function newNode(options: EmbeddedNodeOptions = {}): EmbeddedNode {
+function newNode(options: WorkerNodeOptions = {}): WorkerNode {
   thread = new FakeThread();
   const defaults = defaultConfiguration();
-  return new EmbeddedNode(
+  return new WorkerNode(
     { ...defaults, node: { ...defaults.node, dataDir: directory } },
     {
       startThread: (start) => {
@@ -207,12 +207,12 @@ describe('the lifecycle of an embedded node', () => {
     const ready = node.ready();
     thread.say({ kind: 'ready' });
     await ready;
-    const stopping = node.stop();
+    const stopping = node.close();
     expect(thread.messages).toEqual([{ kind: 'stop' }]);
     thread.leave();
     await stopping;
     expect(await node.ended).toBeUndefined();
-    await node.stop();
+    await node.close();
     expect(thread.messages).toHaveLength(1);
     expect(thread.terminated).toBe(false);
   });
@@ -220,7 +220,7 @@ describe('the lifecycle of an embedded node', () => {
   test('sends pending calls before the stop message', async () => {
     const node = newNode();
     const writing = node.bucket().set('a', '1');
-    const stopping = node.stop();
+    const stopping = node.close();
     expect(thread.messages.map(({ kind }) => kind)).toEqual(['calls', 'stop']);
     thread.answer(thread.calls[0]?.id ?? 0);
     thread.leave();
@@ -232,7 +232,7 @@ describe('the lifecycle of an embedded node', () => {
     const node = newNode();
     const started = outcome(node.started());
     const ready = outcome(node.ready());
-    const stopping = node.stop();
+    const stopping = node.close();
     expect(await outcome(node.bucket().get('a'))).toMatchObject({ code: 'CLOSED' });
     expect(await started).toMatchObject({ code: 'CLOSED' });
     expect(await ready).toMatchObject({ code: 'CLOSED' });
@@ -249,7 +249,7 @@ describe('the lifecycle of an embedded node', () => {
     thread.emit('exit');
     expect(await outcome(node.ready())).toMatchObject({ code: 'ADDRESS_IN_USE' });
     expect(await node.ended).toMatchObject({ code: 'ADDRESS_IN_USE' });
-    await node.stop();
+    await node.close();
   });
 
   test('ends without an error when a client shuts it down', async () => {
@@ -258,7 +258,7 @@ describe('the lifecycle of an embedded node', () => {
     thread.leave();
     expect(await node.ended).toBeUndefined();
     expect(node.running).toBe(false);
-    await node.stop();
+    await node.close();
   });
 
   test('ready() rejects with TIMEOUT after its timeout', async () => {
@@ -288,7 +288,7 @@ describe('the lifecycle of an embedded node', () => {
     await turn();
     expect(thread.messages.map(({ kind }) => kind)).toEqual(['request', 'cancel']);
     const leaving = outcome(node.leave());
-    const stopping = node.stop();
+    const stopping = node.close();
     thread.leave();
     await stopping;
     expect(await leaving).toMatchObject({ code: 'CLOSED' });
@@ -313,7 +313,7 @@ describe('the lifecycle of an embedded node', () => {
   test('terminates its thread after the stop timeout', async () => {
     const node = newNode({ stopTimeoutMs: 20 });
     const writing = outcome(node.bucket().set('a', '1'));
-    await node.stop();
+    await node.close();
     expect(thread.terminated).toBe(true);
     expect(await writing).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });

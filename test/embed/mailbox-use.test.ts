@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { defaultConfiguration } from '../../src/config/index.js';
 import { CallHost } from '../../src/embed/call-host.js';
-import { EmbeddedNode } from '../../src/embed/embedded-node.js';
+import { WorkerNode } from '../../src/embed/embedded-node.js';
 import { createMailboxMemory, IS_SEQUENCE, Mailbox, OPEN } from '../../src/embed/mailbox/mailbox.js';
 import { MailboxListener } from '../../src/embed/mailbox/mailbox-listener.js';
 import { NodeMailbox } from '../../src/embed/mailbox/node-mailbox.js';
@@ -46,14 +46,14 @@ class ScriptedThread extends EventEmitter {
   start!: WorkerStart;
   #mailbox!: NodeMailbox;
 
-  createNode(opensPorts = false): EmbeddedNode {
+  createNode(opensPorts = false): WorkerNode {
     const startThread = (start: WorkerStart): this => {
       this.start = start;
       if (start.mailbox !== undefined) this.#mailbox = new NodeMailbox(new Mailbox(start.mailbox));
       onWait = () => this.#respond(toPacket(this.#mailbox.listen(false)!));
       return this;
     };
-    return new EmbeddedNode(defaultConfiguration(), { opensPorts, startThread });
+    return new WorkerNode(defaultConfiguration(), { opensPorts, startThread });
   }
 
   postMessage(message: ToWorker): void {
@@ -76,7 +76,7 @@ class ScriptedThread extends EventEmitter {
 
 describe('an application in a sequence of reads', () => {
   let thread: ScriptedThread;
-  let node: EmbeddedNode;
+  let node: WorkerNode;
   const call = (command: CommandName = 'quoin.get', args: Buffer[] = [], signal?: AbortSignal) =>
     node.call('default', command, args, undefined, signal);
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { defaultConfiguration } from '../../src/config/index.js';
-import { EmbeddedNode } from '../../src/embed/embedded-node.js';
+import { WorkerNode } from '../../src/embed/embedded-node.js';
 import { Restarter } from '../../src/embed/restart/restarter.js';
 import { referenceNode } from '../../src/embed/shared-nodes.js';
 import { toFailure } from '../../src/embed/worker-failure.js';
@@ -38,7 +38,7 @@ async function openStore() {
     });
     end = (message) => void (thread.emit('message', message) && thread.emit('exit'));
     const defaults = defaultConfiguration();
-    return new EmbeddedNode(
+    return new WorkerNode(
       { ...defaults, node: { ...defaults.node, dataDir: directory } },
       { startThread: () => thread },
     );

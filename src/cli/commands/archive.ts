@@ -6,7 +6,7 @@ import { DEFAULT_EVERY_MS, removeExpiredFiles, writeArchiveFile } from '../backu
 import { formatUtcTime } from '../backup/progress.js';
 import { describeUnverified, listUnverifiedInUse } from '../backup/reading.js';
 import { chooseKeepMs, DEFAULT_KEEP_MS } from '../backup/retention.js';
-import { durationWithDefault, type NodeOptions, withCluster, withHttp } from '../connection.js';
+import { durationWithDefault, type NodeOptions, withCluster, withConnection } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { collect } from './backup.js';
 
@@ -109,7 +109,7 @@ async function archive(
 }
 
 export function addArchiveCommand(program: Command, { io }: CliContext): void {
-  withHttp(program.command('archive'))
+  withConnection(program.command('archive'))
     .description('back up a running cluster continuously, for point-in-time restore')
     .argument('<folder>', 'archive folder, created if missing')
     .option('--bucket <name>', 'only this bucket; can be given several times', collect)

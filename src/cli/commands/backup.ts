@@ -12,7 +12,7 @@ import {
   listUnverifiedInUse,
 } from '../backup/reading.js';
 import { writeBackup } from '../backup/writing.js';
-import { type NodeOptions, withCluster, withHttp } from '../connection.js';
+import { type NodeOptions, withCluster, withConnection } from '../connection.js';
 import { type CliContext, type CliIo, printLine } from '../io.js';
 import { formatTable } from '../table.js';
 
@@ -80,7 +80,7 @@ async function runBackup(file: OutputFile, options: BackupOptions, io: CliIo): P
 }
 
 export function addBackupCommand(program: Command, { io }: CliContext): void {
-  withHttp(program.command('backup'))
+  withConnection(program.command('backup'))
     .description('write a backup of a running cluster to a file, or check one')
     .argument('<file>', 'output file; - is standard output')
     .option('--bucket <name>', 'only this bucket; can be given several times', collect)

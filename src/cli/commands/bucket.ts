@@ -12,7 +12,7 @@ import {
   durationOption,
   integerOption,
   withCluster,
-  withHttp,
+  withConnection,
 } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { formatTable } from '../table.js';
@@ -210,7 +210,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
       '\nExamples:\n  $ quoin bucket list\n  $ quoin bucket create sessions --engine memory --ttl 30m',
     );
 
-  withHttp(bucket.command('list'))
+  withConnection(bucket.command('list'))
     .description('list all buckets')
     .option('--json', 'print a JSON list')
     .addHelpText('after', '\nExamples:\n  $ quoin bucket list\n  $ quoin bucket list --json')
@@ -227,7 +227,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
       );
     });
 
-  withHttp(bucket.command('describe'))
+  withConnection(bucket.command('describe'))
     .description('show one bucket')
     .argument('<name>')
     .option('--json', 'print a JSON object')
@@ -238,7 +238,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
       else for (const line of formatBucketLines(description)) printLine(io.stdout, line);
     });
 
-  withMutableOptions(withImmutableOptions(withHttp(bucket.command('create')), true))
+  withMutableOptions(withImmutableOptions(withConnection(bucket.command('create')), true))
     .description('create a bucket')
     .argument('<name>')
     .option('--json', 'print the bucket')
@@ -256,7 +256,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
       printBucket(io, options, created, `created ${name}`);
     });
 
-  withMutableOptions(withImmutableOptions(withHttp(bucket.command('update')), false))
+  withMutableOptions(withImmutableOptions(withConnection(bucket.command('update')), false))
     .description('change the settings of an existing bucket')
     .argument('<name>')
     .option('--json', 'print the bucket')
@@ -272,7 +272,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
       printBucket(io, options, updated, `updated ${name}`);
     });
 
-  withHttp(bucket.command('drop'))
+  withConnection(bucket.command('drop'))
     .description('drop a bucket and all its data')
     .argument('<name>')
     .option('--yes', 'skip the confirmation; required without a terminal, and with --json')

@@ -6,7 +6,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { CompactionResult } from '../../recovery/disk-space/compactor.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import { compactNode } from '../compact/serving-node.js';
-import { type NodeOptions, withCluster, withHttp } from '../connection.js';
+import { type NodeOptions, withCluster, withConnection } from '../connection.js';
 import { formatFailure } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 
@@ -68,7 +68,7 @@ async function compactCluster(
 
 export function addCompactCommand(program: Command, context: CliContext): void {
   const { io } = context;
-  withHttp(program.command('compact'))
+  withConnection(program.command('compact'))
     .description('shrink the data files after deletions, one node at a time')
     .argument('[node]', 'id of the node (default: all nodes)')
     .addOption(

@@ -1,11 +1,11 @@
 /** `quoin dashboard`: serves the dashboard of a directory or a cluster on this machine. */
 import type { Command } from 'commander';
-import { integerOption, type NodeOptions, withCluster, withHttp } from '../connection.js';
+import { integerOption, type NodeOptions, withCluster, withConnection } from '../connection.js';
 import { startDashboardRelay } from '../dashboard-relay.js';
 import { type CliContext, printLine } from '../io.js';
 
 export function addDashboardCommand(program: Command, { io }: CliContext): void {
-  withHttp(program.command('dashboard'))
+  withConnection(program.command('dashboard'))
     .description('serve the dashboard at a private address on this machine, until Ctrl-C')
     .option('--port <port>', 'port on 127.0.0.1 (default: a free one)', integerOption(0, 65_535))
     .addHelpText(

@@ -10,7 +10,7 @@ import { restoreFile } from '../backup/restoring.js';
 import { momentOption } from '../backup/time.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import { Commands } from '../clients/resp-commands.js';
-import { type NodeOptions, withCluster, withHttp } from '../connection.js';
+import { type NodeOptions, withCluster, withConnection } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { collect } from './backup.js';
 
@@ -88,7 +88,7 @@ async function abandon(file: string | undefined, options: RestoreOptions, io: Cl
 }
 
 export function addRestoreCommand(program: Command, { io }: CliContext): void {
-  withHttp(program.command('restore'))
+  withConnection(program.command('restore'))
     .description('write the keys of a backup into a running cluster or a directory')
     .argument('[file]', 'a backup, or the folder of an archive; - is standard input')
     .option(

@@ -6,7 +6,7 @@ import {
   durationWithDefault,
   findBucketName,
   withCluster,
-  withHttp,
+  withConnection,
 } from '../connection.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { findBigKeys, formatBigKeys, HotKeysView } from '../top/keys.js';
@@ -26,7 +26,7 @@ const UNBOUNDED = Number.POSITIVE_INFINITY;
 const PRINTED_COLUMNS = 80;
 
 export function addTopCommand(program: Command, { io }: CliContext): void {
-  withHttp(program.command('top'))
+  withConnection(program.command('top'))
     .description('show live cluster activity, like the dashboard, until Ctrl-C')
     .addOption(durationWithDefault('--every <duration>', 'refresh interval', 2000))
     .option('--keys', 'show the keys with the most requests, from samples')

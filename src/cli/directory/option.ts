@@ -6,7 +6,7 @@ import type { CliIo } from '../io.js';
 
 const EXPLICIT_PATH = /^(\.|\/(?!\/)|file:\/|\\|[a-z]:(\\|\/(?!\/)))/i;
 /** Each of these options names the node in another way, so that `--url` is not used. */
-const OVERRIDING_OPTIONS = ['http', 'dir', 'dataDir'];
+const OVERRIDING_OPTIONS = ['dir', 'dataDir'];
 
 /** A plain name is a host, unless a store has that name. */
 function isDirectory(location: string): boolean {

@@ -33,7 +33,7 @@ function toEnvironment(layout: LocalLayout, environment: CliIo['environment']): 
   return { ...environment, QUOIN_URL: urls.join(), QUOIN_CA: ca, QUOIN_PASSWORD: password };
 }
 
-/** Like `withCluster`. Throws WRONG_CLUSTER when `--url` or `--http` leads to a node that does not belong to `--dir`. */
+/** Like `withCluster`. Throws WRONG_CLUSTER when `--url` leads to a node that does not belong to `--dir`. */
 export async function withLocalCluster<Result>(
   options: NodeOptions & { readonly dir?: string },
   io: CliIo,
@@ -47,7 +47,7 @@ export async function withLocalCluster<Result>(
     throw new QuoinError(
       'WRONG_CLUSTER',
       `the node at ${cluster.address} does not belong to ${shortPath(layout.dir)}`,
-      { remedy: 'Leave out --url and --http: --dir says where the nodes are.' },
+      { remedy: 'Leave out --url: --dir says where the nodes are.' },
     );
   });
 }

@@ -51,8 +51,6 @@ export interface Changes<Item = Change> extends AsyncIterableIterator<Item>, Dis
    * iteration.
    */
   ready(): Promise<void>;
-  /** @deprecated Use `ready()`. */
-  readonly begun: Promise<void>;
 }
 
 /** One response of a watch. */
@@ -101,7 +99,7 @@ function addPositions(commit: readonly ReceivedChange[], previous: string, end: 
 }
 
 export class ChangeIterator implements Changes {
-  readonly begun: Promise<void>;
+  readonly #ready: Promise<void>;
   readonly #read: ReadChanges;
   readonly #runtime: ApplicationRuntime;
   readonly #ending = new AbortController();
@@ -128,8 +126,8 @@ export class ChangeIterator implements Changes {
     if (signal?.aborted === true) this.#end();
     this.#interrupted = ResumedCommit.parse(after);
     this.#position = this.#interrupted?.before ?? after;
-    this.begun = after === undefined || signal?.aborted === true ? this.#fetchChanges() : Promise.resolve();
-    this.#lastNext = this.begun.catch((error: unknown) => {
+    this.#ready = after === undefined || signal?.aborted === true ? this.#fetchChanges() : Promise.resolve();
+    this.#lastNext = this.#ready.catch((error: unknown) => {
       // A loop that is ended before its watch has begun ends like any other.
       if (!this.#ending.signal.aborted) throw error;
     });
@@ -138,7 +136,7 @@ export class ChangeIterator implements Changes {
   }
 
   ready(): Promise<void> {
-    return this.begun;
+    return this.#ready;
   }
 
   get isEnded(): boolean {

@@ -67,7 +67,7 @@ function parseTypedNode(text: string, isSecure: boolean): TypedNode {
     throw invalidUrl(text, 'is not a valid address, such as redis://127.0.0.1:7001');
   const url = new URL(typed);
   const { protocol, hostname, pathname, search, hash } = url;
-  if (!/^(rediss?|quoin|https?):$/.test(protocol)) throw invalidUrl(text, `must begin with ${SCHEMES}`);
+  if (!/^(rediss?|https?):$/.test(protocol)) throw invalidUrl(text, `must begin with ${SCHEMES}`);
   const isHttp = protocol.startsWith('http');
   if (isHttp && (pathname !== '/' || search !== '' || hash !== ''))
     throw invalidUrl(text, 'must end with the port: an HTTP address has no path here');

@@ -15,7 +15,6 @@ import type { JsonFormat } from './json-format.js';
 type Outcome<Output> = JsonChange<Output> | InvalidValueError;
 
 export class JsonChangeIterator<Output> implements Changes<JsonChange<Output>> {
-  readonly begun: Promise<void>;
   readonly #changes: ChangeIterator;
   readonly #format: Pick<JsonFormat<never, Output>, 'decode' | 'onInvalid'>;
   readonly #skips: (change: Change) => Promise<boolean>;
@@ -33,7 +32,6 @@ export class JsonChangeIterator<Output> implements Changes<JsonChange<Output>> {
     format: Pick<JsonFormat<never, Output>, 'decode' | 'onInvalid'>,
     skips: (change: Change) => Promise<boolean>,
   ) {
-    this.begun = changes.ready();
     this.#changes = changes;
     this.#format = format;
     this.#skips = skips;

@@ -59,12 +59,6 @@ export interface ScheduleOptions extends ElectionOptions {
   readonly onError?: (error: unknown) => unknown;
 }
 
-/** @deprecated Use `ScheduledRun`. */
-export type JobRun = ScheduledRun;
-
-/** @deprecated Use `ScheduleOptions`. */
-export type JobOptions = ScheduleOptions;
-
 export interface ScheduledJob extends AsyncDisposable {
   /** When the job runs next, or undefined if it never runs again. */
   readonly next: Date | undefined;

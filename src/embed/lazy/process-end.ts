@@ -7,14 +7,14 @@
 import { asError } from '../../base/errors.js';
 import { warn } from '../../client/known-options.js';
 import { ProcessHold } from '../../client/lazy/process-hold.js';
-import type { EmbeddedNode } from '../embedded-node.js';
+import type { WorkerNode } from '../embedded-node.js';
 
 /** A test runner may replace the global later. */
 const realSetInterval = globalThis.setInterval;
 const HOUR_MS = 3_600_000;
 
 /** The running nodes, each with the function that releases its lock if this thread holds that. */
-const nodes = new Map<EmbeddedNode, (() => void) | undefined>();
+const nodes = new Map<WorkerNode, (() => void) | undefined>();
 let processHold: ProcessHold | undefined;
 
 /** Keeps the process alive until `work` has settled, and returns it. All stores share one timer. */
@@ -40,7 +40,7 @@ function prepareExit(): void {
 }
 
 /** Stops the node when the process has run out of work. A later call for the same node adds its lock. */
-export function stopAtProcessEnd(node: EmbeddedNode, releaseLock?: () => void): void {
+export function stopAtProcessEnd(node: WorkerNode, releaseLock?: () => void): void {
   if (nodes.size === 0) process.on('beforeExit', prepareExit);
   nodes.set(node, releaseLock);
   void node.ended.then(() => {

@@ -16,7 +16,7 @@ import { type HeldLockFile, isTakeover } from '../../env/real/locking/held-lock.
 import { probeDescriptors } from '../../env/real/open-files.js';
 import { findRootSystemError } from '../../env/system-errors.js';
 import type { OpenedStore, StoreBackend } from '../directory-store.js';
-import type { EmbeddedNode } from '../embedded-node.js';
+import type { WorkerNode } from '../embedded-node.js';
 import { hasSharedNode, type NodeReference } from '../shared-nodes.js';
 import { listOpenHandles, type OpenHandle, registerHandle } from './open-handles.js';
 import { OwnStore } from './own-store.js';
@@ -34,12 +34,12 @@ const startUnreferencedTimer: StartTimer = (delayMs, callback) => {
 };
 
 /** Resolves to a ready node, or rejects after its thread has ended. The lock is held during the call. */
-type StartUnderLock = (lock: HeldLockFile) => Promise<EmbeddedNode>;
+type StartUnderLock = (lock: HeldLockFile) => Promise<WorkerNode>;
 
 export interface RestarterOptions {
   readonly isShared: boolean;
   /** `closing` is aborted when the store is closed. Other handles that wait for this start then make their own. */
-  start(lock: HeldLockFile, closing?: AbortSignal): Promise<EmbeddedNode>;
+  start(lock: HeldLockFile, closing?: AbortSignal): Promise<WorkerNode>;
   /** Finds the directory's node, or takes the lock and calls `start`. Resolves to a store if another process serves it. */
   reopen(start: StartUnderLock, signal: AbortSignal): Promise<NodeReference | OpenedStore>;
 }
@@ -80,7 +80,7 @@ export class Restarter implements StoreBackend, OpenHandle {
     this.#watchNode();
   }
 
-  get node(): EmbeddedNode {
+  get node(): WorkerNode {
     return this.#reference.node;
   }
 
@@ -172,7 +172,7 @@ export class Restarter implements StoreBackend, OpenHandle {
     warn(`the store in ${this.#directory} stays down until it is opened again: ${error.message}`);
   }
 
-  async #startNode(lock: HeldLockFile): Promise<EmbeddedNode> {
+  async #startNode(lock: HeldLockFile): Promise<WorkerNode> {
     // An attachment that takes over later checks the store by itself.
     if (this.attached !== undefined) return await this.#options.start(lock);
     invariant(!this.node.running, 'a store restarts only a node that has ended');

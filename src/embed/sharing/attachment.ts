@@ -23,7 +23,7 @@ import {
 import { diskError, systemCode } from '../../env/real/disk-errors.js';
 import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
 import { type LocalEndpoint, openLocalEndpoint } from '../../env/real/platform/local-endpoint.js';
-import type { EmbeddedNode } from '../embedded-node.js';
+import type { WorkerNode } from '../embedded-node.js';
 import { registerHandle } from '../restart/open-handles.js';
 import { hasSharedNode, type NodeReference, referenceNode, startHoldingLock } from '../shared-nodes.js';
 import { PinnedStore } from './pinned-store.js';
@@ -53,7 +53,7 @@ export interface AttachmentOptions {
   /** Whether the process stays alive until `close`. Default: true. */
   readonly holdsProcess?: boolean;
   /** Resolves to a ready node, or rejects after its thread has ended. The lock is held during the call. */
-  readonly start: (lock: HeldLockFile) => Promise<EmbeddedNode>;
+  readonly start: (lock: HeldLockFile) => Promise<WorkerNode>;
 }
 
 /** The socket has taken a connection, so its owner lives, but that is suspended or still starting. */
@@ -121,7 +121,7 @@ export class Attachment {
   }
 
   /** Returns the node if it runs in this process. */
-  get node(): EmbeddedNode | undefined {
+  get node(): WorkerNode | undefined {
     return this.#reference?.node;
   }
 
@@ -246,7 +246,7 @@ export class Attachment {
     }
   }
 
-  async #startNode(lock: TakenLock): Promise<EmbeddedNode> {
+  async #startNode(lock: TakenLock): Promise<WorkerNode> {
     if (lock.weakness !== undefined)
       warn(
         `${this.#options.directory} is guarded by its file LOCK alone, so a process in another container that does not share it could take it over while this one is suspended: ${lock.weakness}`,

@@ -36,7 +36,7 @@ beforeAll(async () => {
     ],
   });
 });
-afterAll(() => cluster.stop());
+afterAll(() => cluster.close());
 
 beforeEach(async () => {
   await cluster.reset();

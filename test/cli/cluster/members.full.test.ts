@@ -22,7 +22,7 @@ afterEach(async () => {
 });
 
 const call = (...words: string[]): Promise<Outcome> =>
-  quoin(['cluster', ...words, '--http', servers[0]!.address]);
+  quoin(['cluster', ...words, '--url', `http://${servers[0]!.address}`]);
 
 /** All nodes get a newer map with these nodes. */
 function decide(change: (nodes: readonly NodeDescription[]) => readonly NodeDescription[]): void {

@@ -26,7 +26,7 @@ afterEach(async () => {
 });
 
 const call = (...words: string[]): Promise<Outcome> =>
-  quoin(['cluster', 'rebalance', ...words, '--http', server.address]);
+  quoin(['cluster', 'rebalance', ...words, '--url', `http://${server.address}`]);
 
 const lastLine = ({ out }: Outcome): string => out.trimEnd().split('\n').at(-1) ?? '';
 

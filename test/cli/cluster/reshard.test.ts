@@ -93,7 +93,7 @@ afterEach(async () => {
 
 const reshard = (...added: readonly string[]): Promise<Outcome> =>
   quoin([
-    ...['cluster', 'reshard', '--http', server.address, '--config', file],
+    ...['cluster', 'reshard', '--url', `http://${server.address}`, '--config', file],
     ...added.flatMap((addresses) => ['--add', addresses]),
   ]);
 const double = (): Promise<Outcome> => reshard('127.1.0.4:8080,127.1.0.5:8080', '127.1.0.6:8080');
@@ -180,7 +180,16 @@ test('a configuration that all nodes share gets the new shards, whose nodes star
 
 describe('with half of the shards', () => {
   const keep = (count: number): Promise<Outcome> =>
-    quoin(['cluster', 'reshard', '--http', server.address, '--config', file, '--shards', String(count)]);
+    quoin([
+      'cluster',
+      'reshard',
+      '--url',
+      `http://${server.address}`,
+      '--config',
+      file,
+      '--shards',
+      String(count),
+    ]);
 
   test('removes the other shards from the file, and can be repeated', async () => {
     expectDoubled(await double());
@@ -246,10 +255,10 @@ describe('--dir', () => {
     expect([local.reshardings, node.reshardings]).toEqual([1, 0]);
   });
 
-  test('is not applied to another store that --http names', async () => {
+  test('is not applied to another store that --url names', async () => {
     const { dir } = await openLocal();
     expectFailure(
-      await quoin(['cluster', 'reshard', '--dir', dir, '--http', server.address]),
+      await quoin(['cluster', 'reshard', '--dir', dir, '--url', `http://${server.address}`]),
       1,
       'WRONG_CLUSTER',
     );

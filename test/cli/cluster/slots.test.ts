@@ -18,7 +18,7 @@ afterEach(async () => {
 });
 
 const call = (...words: string[]): Promise<Outcome> =>
-  quoin(['cluster', 'slots', ...words, '--http', server.address]);
+  quoin(['cluster', 'slots', ...words, '--url', `http://${server.address}`]);
 
 describe('quoin cluster slots', () => {
   test('shows which group owns which slots, and what is moving', async () => {

@@ -125,7 +125,7 @@ test('a command stays at a local proxy while that answers, and then fails over',
   useLoopTime();
   const { nodes, countRequests } = await startFakeCluster('only');
   const proxy = await listen(nodes[0]!);
-  await withCluster({ http: proxy.http, timeout: 15_000 }, new MemoryIo(), async (cluster) => {
+  await withCluster({ url: `http://${proxy.http}`, timeout: 15_000 }, new MemoryIo(), async (cluster) => {
     for (const key of KEYS) await cluster.bucket('default').set(key, 'value');
     await proxy.close();
     for (const key of KEYS) await cluster.bucket('default').get(key);

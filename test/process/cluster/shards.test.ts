@@ -132,7 +132,7 @@ campaignTest(
   'an old primary that starts first leads only by force, and its successor saves discarded writes',
   async () => {
     const failover = (...words: readonly string[]) =>
-      quoin(['cluster', 'failover', 'shard0', '--http', `127.0.0.3:${port}`, ...words]);
+      quoin(['cluster', 'failover', 'shard0', '--url', `http://127.0.0.3:${port}`, ...words]);
     const restart = (name: string, ...words: readonly string[]): QuoinProcess =>
       start('--config', configuration, '--db-location', join(directory, name), '--shard', 'shard0', ...words);
     const kill = async (one: QuoinProcess): Promise<void> => {
@@ -159,7 +159,7 @@ campaignTest(
     await expect
       .poll(() => fetchMetric(`127.0.0.22:${port}`, 'quoin_discarded_writes_total'), { timeout: TIMEOUT_MS })
       .toBe(1);
-    const http = ['--http', `127.0.0.3:${port}`];
+    const http = ['--url', `http://127.0.0.3:${port}`];
     const aside = await waitFor(
       'the status to name the file',
       TIMEOUT_MS,

@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   client.close();
-  await cluster.stop();
+  await cluster.close();
 });
 
 describe.each(['an embedded cluster', 'a client'])('through %s', (way) => {
@@ -106,7 +106,7 @@ test('each element is consumed once, and a stream reader sees each entry once, a
   ]);
   const jobs = Array.from({ length: 40 }, (_, index) => String(100 + index));
   for (const [index, job] of jobs.entries()) {
-    if (index === 15) void leader.stop();
+    if (index === 15) void leader.close();
     const bucket = buckets[index % 2]!;
     await Promise.all([bucket.list('jobs').push(job), bucket.stream('log').add({ job })]);
   }

@@ -119,7 +119,7 @@ test('a large bitmap causes no election or watch reset, and is readable through 
   onTestFinished(() => client.close());
   const bucket = client.bucket();
   const watchers = ['bitmap', 'other'].map((prefix) => bucket.watch({ prefix }));
-  await Promise.all(watchers.map(({ begun }) => begun));
+  await Promise.all(watchers.map((changes) => changes.ready()));
   const changes = Promise.all(watchers.map(async (watcher) => (await watcher.next()).value as Change));
   const bitmap = Buffer.alloc(LARGE_BYTES);
   // These marks show a chunk in the wrong position.

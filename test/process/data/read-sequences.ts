@@ -26,7 +26,7 @@ export const SEQUENCES = `${ENTER_MAILBOX}
   const large = Buffer.alloc(300_000, 'large');
   await bucket.set('large', large);
   const changes = bucket.watch({ prefix: 'key' });
-  await changes.begun;
+  await changes.ready();
   for (const value of ['1', '2', '3']) {
     await enterMailbox(bucket);
     await bucket.set('key', value);

@@ -55,7 +55,7 @@ test.each(variants([1, 3]))(
   'Upstash clients work on %d test nodes, whose httpUrl survives resets and never redirects',
   async (nodes) => {
     const cluster = await createTestCluster({ nodes, buckets: [{ name: 'wide', keys: 'spread' }] });
-    onTestFinished(() => cluster.stop());
+    onTestFinished(() => cluster.close());
     const base = `${cluster.httpUrl}/v1/upstash`;
     const variables = { KV_REST_API_URL: `${base}/default`, KV_REST_API_TOKEN: 'any' };
     expect(await runProgram(['upstash.mjs'], variables)).toBe('done\n');

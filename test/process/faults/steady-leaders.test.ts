@@ -27,7 +27,7 @@ describe('an application that blocks its event loop', () => {
     const nodes = await Promise.all(${JSON.stringify(options)}.map((one) => startNode(one)));
     console.log(JSON.stringify({ http: nodes.map((node) => node.addresses.http) }));
     process.stdin.on('data', async (word) => {
-      if (String(word).trim() !== 'block') return Promise.all(nodes.map((node) => node.stop())).then(() => process.stdin.destroy());
+      if (String(word).trim() !== 'block') return Promise.all(nodes.map((node) => node.close())).then(() => process.stdin.destroy());
       const until = Date.now() + ${DISTURBANCE_MS};
       process.stdout.write('blocked\\n');
       let turns = 0;

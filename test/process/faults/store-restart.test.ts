@@ -110,7 +110,7 @@ test('a node with a relative path outlasts a chdir, and waits while its process 
     for (const descriptor of held) closeSync(descriptor);
     while (node.running && !(await write('after')));
     console.log(isWaiting, await node.bucket().getText('key'));
-    await node.stop();`,
+    await node.close();`,
     { DIRECTORY: newDirectory() },
   );
   expect([await end(program), program.output()]).toEqual([0, 'true after\n']);

@@ -77,7 +77,8 @@ test('compact frees a just-deleted hash on a running node, and says to rerun on 
   onTestFinished(() => fleet.stop());
   const { http, resp, dataDirectory } = fleet.node('n1');
   const compact = async () =>
-    JSON.parse((await quoin(['compact', '--json', '--http', http, '--timeout', '2m'])).out).nodes[0];
+    JSON.parse((await quoin(['compact', '--json', '--url', `http://${http}`, '--timeout', '2m'])).out)
+      .nodes[0];
   const client = await connectRealClient('ioredis', portOf(resp));
   onTestFinished(() => client.close());
   const fields = Array.from({ length: 30_000 }, (_, number) => [`field-${number}`, 'v'.repeat(100)]).flat();

@@ -82,7 +82,7 @@ test('with a full thread pool nodes resolve and reconnect to a restarted peer, a
     });
     const nodes = await Promise.all([start(0), start(1)]);
     await Promise.all(nodes.map((node) => node.ready()));
-    await nodes[1].stop();
+    await nodes[1].close();
     fillPool();
     const restarted = await start(1);
     await restarted.ready();

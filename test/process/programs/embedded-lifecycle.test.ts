@@ -59,7 +59,7 @@ describe('an application with an embedded cluster', () => {
       const keys = Array.from({ length: acknowledged + 1 }, (_, index) => String(index));
       expect(await Promise.all(keys.map((key) => bucket.getText(`key:${key}`)))).toEqual(keys);
     } finally {
-      await cluster.stop();
+      await cluster.close();
     }
   });
 
@@ -103,13 +103,13 @@ describe('an application with an embedded cluster', () => {
     await first.bucket().set('key', 'value');
     await expect(quoin.startCluster({ dir: directory })).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
     expect(await first.bucket().getText('key')).toBe('value');
-    await first.stop();
+    await first.close();
     const second = await quoin.startCluster({ dir: directory });
     try {
       expect(second.nodes.map((node) => node.addresses)).toEqual(addresses);
       expect(await second.bucket().getText('key')).toBe('value');
     } finally {
-      await second.stop();
+      await second.close();
     }
   });
 
@@ -132,7 +132,7 @@ describe('an application with an embedded cluster', () => {
       expect(await read('secret')).toBe('value');
       await expect(read('wrong')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
     } finally {
-      await cluster.stop();
+      await cluster.close();
       authority.remove();
     }
   });
@@ -151,7 +151,7 @@ describe('a cluster whose nodes stop one by one', () => {
         expect.poll(() => bucket.get('key', { r }).catch((error: unknown) => error)).toMatchObject(rejection);
 
       const changes = cluster.bucket().watch({ prefix: 'count' });
-      await changes.begun;
+      await changes.ready();
       const count = async (): Promise<void> => {
         for (let step = 0; step < 4; step++) {
           const sum = await cluster.bucket().increment('count');
@@ -162,7 +162,7 @@ describe('a cluster whose nodes stop one by one', () => {
         }
       };
       await count();
-      await Promise.all([first!.stop(), count()]);
+      await Promise.all([first!.close(), count()]);
       await count();
       await changes.return?.();
       await expect(first!.bucket().get('count')).rejects.toMatchObject({ code: 'CLOSED' });
@@ -173,7 +173,7 @@ describe('a cluster whose nodes stop one by one', () => {
       await bucket.set('key', 'two', { w: 2 });
       expect(await bucket.getText('key', { r: 2 })).toBe('two');
 
-      await second!.stop();
+      await second!.close();
       await untilRejected(2);
       await expect(bucket.set('key', 'none')).rejects.toMatchObject(rejection);
       await expect(bucket.delete('key', { w: 2 })).rejects.toMatchObject(rejection);
@@ -189,7 +189,7 @@ describe('a cluster whose nodes stop one by one', () => {
       await bucket.set('key', 'leaderless', { w: 1 });
       expect(await bucket.getText('key', { r: 1 })).toBe('leaderless');
     } finally {
-      await cluster.stop();
+      await cluster.close();
     }
     await expect(cluster.bucket().get('key')).rejects.toMatchObject({ code: 'CLOSED' });
   });
@@ -226,7 +226,7 @@ describe('a single embedded node', () => {
       expect(await client.bucket().getText('key')).toBe('value');
       client.close();
     } finally {
-      await node.stop();
+      await node.close();
     }
   });
 
@@ -275,11 +275,11 @@ describe('a single embedded node', () => {
       await threads[0].terminate();
       console.log(['OUTCOME_UNKNOWN', 'CLOSED'].includes(await lost) || Number.isInteger(await lost));
       console.log((await first.ended)?.code, first.running);
-      await first.stop();
+      await first.close();
       const second = await startNode(options);
       await second.ready();
       console.log(await second.bucket().getText('key'));
-      await second.stop();`,
+      await second.close();`,
       { OPTIONS: JSON.stringify(options) },
     );
     expect([await end(program), program.output()]).toEqual([0, 'true\nINTERNAL false\nvalue\n']);
@@ -303,7 +303,7 @@ describe('a single embedded node', () => {
       const node = await startNode(JSON.parse(process.env.OPTIONS));
       await node.ready();
       console.log(node.addresses.resp === taken);
-      await node.stop();`,
+      await node.close();`,
       { OPTIONS: JSON.stringify({ node: { dataDir: join(directory, 'n1') }, listen: DOORS_ANYWHERE }) },
     );
     expect([await end(program), program.output()]).toEqual([0, 'false\n']);
@@ -321,10 +321,10 @@ describe('a single embedded node', () => {
       const client = connect({ nodes: ['http://' + node.addresses.http] });
       await client.bucket().set('key', 'value');
       console.log(await client.bucket().getText('key'));
-      const stopping = node.stop();
+      const stopping = node.close();
       console.log(await node.bucket().get('key').catch((error) => error.code));
       await stopping;
-      await node.stop();
+      await node.close();
     });`;
     const program = await runNode(['--max-old-space-size=2048', '--expose-gc', '-e', code]);
     expect([await end(program), program.output()]).toEqual([
@@ -339,7 +339,7 @@ describe('instances of a service', () => {
 
   async function startReady(options: StartOptions): ReturnType<typeof quoin.startNode> {
     const node = await quoin.startNode({ listen: DOORS_ANYWHERE, ...options });
-    onTestFinished(() => node.stop());
+    onTestFinished(() => node.close());
     await node.ready(TIMEOUT_MS);
     return node;
   }
@@ -373,13 +373,13 @@ describe('instances of a service', () => {
       const [answer] = await once(request(url, { method, ca: authority.certificate }).end(), 'response');
       return await text(answer);
     };
-    await other.stop();
+    await other.close();
     expect(existsSync(other.dataDir)).toBe(false);
     await expect.poll(() => ask('GET', '/v1/nodes')).not.toContain(other.id);
 
     // A removal, as after a long pause, does not invalidate any of the application's handles.
     const changes = one.bucket().watch({ prefix: 'late' });
-    await changes.begun;
+    await changes.ready();
     const identity = (): string => readFileSync(join(one.dataDir, 'node.json'), 'utf8');
     const before = identity();
     await ask('DELETE', `/v1/nodes/${one.id}`);
@@ -396,7 +396,7 @@ describe('instances of a service', () => {
 
   test('of a new version create its new buckets, and apply a longer ttl', async () => {
     const node = { dataDir: join(directory, 'n1') };
-    await (await startReady({ node, buckets: [{ name: 'carts', ttl: '1h' }] })).stop();
+    await (await startReady({ node, buckets: [{ name: 'carts', ttl: '1h' }] })).close();
     const next = await startReady({ node, buckets: [{ name: 'carts', ttl: '2h' }, { name: 'orders' }] });
     await next.bucket('orders').set('1', 'tea');
     await next.createBucket({ name: 'carts', ttl: '2h' });

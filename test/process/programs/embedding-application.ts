@@ -37,4 +37,4 @@ for (let round = 0; !stopping.signal.aborted; round++) {
   }
   await delay(PAUSE_MS);
 }
-await node.stop();
+await node.close();

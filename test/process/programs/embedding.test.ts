@@ -119,7 +119,7 @@ describe('a cluster in this process', () => {
   afterEach(async () => {
     for (const close of closers.splice(0).reverse()) await close();
   });
-  afterAll(() => cluster.stop());
+  afterAll(() => cluster.close());
 
   /** Returns handles of the same bucket from every node, the cluster and the client. */
   function ways(name = 'default') {

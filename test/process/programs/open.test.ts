@@ -37,7 +37,7 @@ test('copies of the package share a directory until the last store closes, and i
     reloaded.open(link, { buckets: [{ name: 'bank' }] }),
   ]);
   const changes = first.bucket().watch();
-  await changes.begun;
+  await changes.ready();
   const watching = changes.next().catch((error: unknown) => error);
   await first.close();
   await first.close();
@@ -72,7 +72,7 @@ test('a real node rolls back a transaction, wakes blocked readers, and checks AC
     await bucket.set('text', 'a');
     await bucket.list('list').pushMany(Array.from({ length: 2000 }, String));
     using changes = bucket.watch();
-    await changes.begun;
+    await changes.ready();
     // The larger value makes the transaction enter the log in chunks.
     for (const size of [1, 2_000_000]) {
       const failing = bucket.transaction((tx) => {
@@ -135,7 +135,7 @@ test('a typed watch resumes after an invalid value, and misses no valid one in t
   expect(invalid.sort()).toEqual(['old', 'old', 'older', 'older']);
 
   using changes = bucket.json(z.number(), { onInvalid: ({ raw }) => invalid.push(raw) }).watch();
-  await changes.begun;
+  await changes.ready();
   await bucket.set('key', 'oldest');
   await bucket.set('key', '4');
   expect([(await changes.next()).value.value, invalid.at(-1)]).toEqual([4, 'oldest']);

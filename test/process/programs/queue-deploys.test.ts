@@ -26,7 +26,7 @@ beforeAll(async () => {
   store = await createTestStore();
 });
 beforeEach(() => store.reset());
-afterAll(() => store.stop());
+afterAll(() => store.close());
 
 function openClient(open = connect) {
   const client = open({ nodes: [store.url] });

@@ -35,7 +35,7 @@ beforeAll(async () => {
   });
 });
 beforeEach(() => store.reset());
-afterAll(() => store.stop());
+afterAll(() => store.close());
 
 function connectBucket(url: string): (name?: string) => Bucket {
   const client = connect({ nodes: [url] });
@@ -123,7 +123,7 @@ describe.each([
   test('watching a table yields rows, and no index entries', async () => {
     const table = open().table('t', z.object({ id: z.number() }), { key: ['id'], unique: { byId: ['id'] } });
     const changes = table.watch();
-    await changes.begun;
+    await changes.ready();
     await table.set({ id: 7 });
     await table.delete(7);
     expect((await changes.next()).value).toMatchObject({ type: 'put', key: 7, value: { id: 7 } });
@@ -301,7 +301,7 @@ test.each(variants(['raft', 'mencius', 'primary'] as const))(
   async (replication) => {
     const name = replication === 'raft' ? 'default' : 'shop';
     const cluster = await createTestCluster({ buckets: [{ name, replication, keys: 'together' }] });
-    onTestFinished(() => cluster.stop());
+    onTestFinished(() => cluster.close());
     const bucket = cluster.bucket(name);
     const queue = bucket.queue('q', z.number(), { attempts: 100, leaseMs: 1000, backoffMs: 0 });
     const values = Array.from({ length: 10 }, (_, value) => value);

@@ -68,7 +68,7 @@ test('an attached process has the whole store without a login, at a long path, a
   const bank = store.bucket('bank');
   expect([store.url, readdirSync(parent).length]).toEqual([undefined, 1]);
   const changes = bank.watch();
-  await changes.begun;
+  await changes.ready();
   await bank.transaction((tx) => [tx.set('a', '1'), tx.set('b', '2')]);
   expect((await changes.next()).value).toMatchObject({ key: 'a' });
   const replies = store.subscribe('pong');

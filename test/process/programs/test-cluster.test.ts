@@ -13,7 +13,7 @@ beforeAll(async () => {
   cluster = await createTestCluster();
 });
 beforeEach(() => cluster.reset());
-afterAll(() => cluster.stop());
+afterAll(() => cluster.close());
 
 const through = (id: string) => cluster.nodes.find((node) => node.id === id)!.bucket();
 
@@ -22,7 +22,7 @@ describe('a test cluster', () => {
     const bucket = cluster.bucket();
     await bucket.set('key', 'before');
     const changes = bucket.watch();
-    await changes.begun;
+    await changes.ready();
     const leader = await cluster.leader();
     await cluster.kill(leader);
     await expect(through(leader).get('key')).rejects.toMatchObject({ code: 'CLOSED' });

@@ -28,7 +28,7 @@ beforeEach(() => store.reset());
 afterEach(() => void vi.useRealTimers());
 afterAll(async () => {
   redis.disconnect();
-  await store.stop();
+  await store.close();
 });
 
 /** Takes a lock, and holds it until `release` is called. */
@@ -90,7 +90,7 @@ describe('the clock of a test store', () => {
     await near.set('key', 'a', { ttlMs: HOUR_MS });
     expect(await near.getText('key')).toBe('a');
     const changes = bucket.watch();
-    await changes.begun;
+    await changes.ready();
     await store.clock.advance(HOUR_MS);
     expect(await near.getText('key')).toBeUndefined();
     expect((await changes.next()).value).toMatchObject({ type: 'expire', key: 'key' });
@@ -211,7 +211,7 @@ describe('a reset of a test store', () => {
     await using client = connect({ nodes: [store.url] });
     using messages = client.subscribe('alerts');
     using changes = client.bucket().watch();
-    await Promise.all([subscriber.psubscribe('al*'), messages.ready(), changes.begun]);
+    await Promise.all([subscriber.psubscribe('al*'), messages.ready(), changes.ready()]);
     await store.reset();
     const received = once(subscriber, 'pmessage');
     expect(await redis.publish('alerts', 'hello')).toBe(2);
@@ -241,7 +241,7 @@ describe('a reset of a test store', () => {
   it('ends watches, subscriptions, locks and jobs', async () => {
     const [idle, waiting] = [bucket.watch(), bucket.watch({ prefix: 'key' })];
     const subscription = store.subscribe('news');
-    await Promise.all([idle.begun, waiting.begun, subscription.ready()]);
+    await Promise.all([idle.ready(), waiting.ready(), subscription.ready()]);
     const next = waiting.next();
     const old = await hold('lock', HOUR_MS);
     const runs = vi.fn();
@@ -294,7 +294,7 @@ describe('a test store', () => {
   it('decodes the entries and changes of a JSON bucket, without the records of locks, jobs and computations', async () => {
     const users = bucket.json<{ readonly age: number }>();
     const changes = users.watch();
-    await changes.begun;
+    await changes.ready();
     bucket.once('job', '0 0 29 2 *', () => undefined);
     await bucket.lock('lock', async () => {
       await users.getOrSet('user:ada', () => ({ age: 36 }));
@@ -316,7 +316,7 @@ describe('a test store', () => {
 
   it('shows watchers the sum of a counter with a time to live', async () => {
     const changes = bucket.watch();
-    await changes.begun;
+    await changes.ready();
     await bucket.increment('hits', 5, { ttlMs: HOUR_MS });
     expect(String((await changes.next()).value?.value)).toBe('5');
     await store.clock.advance(HOUR_MS);

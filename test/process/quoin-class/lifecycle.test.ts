@@ -21,7 +21,7 @@ const KINDS_OF_WORK = `
   const worker = mails.work(() => {});
   await worker.idle(); await outlast(); await worker.stop();
   const changes = bucket.watch({ prefix: 'none' });
-  await changes.begun; void changes.next(); await outlast(); await changes.return();
+  await changes.ready(); void changes.next(); await outlast(); await changes.return();
   await bucket.lock('stock', outlast);
   const schedule = bucket.once('report', '0 3 1 1 *', () => {});
   await outlast(); await schedule.stop();
@@ -191,7 +191,7 @@ test('a policy without keys fits its bucket through every kind of store', async 
       await store.createBucket(policy);
       await store.createBucket({ ...policy, keys: 'spread' }).catch(({ code }) => console.log(code));
     }
-    await node.stop();`,
+    await node.close();`,
     { QUOIN_URL: newDirectory() },
   );
   expect([await end(program), program.output()]).toEqual([0, 'BUCKET_EXISTS\nBUCKET_EXISTS\n']);

@@ -53,7 +53,7 @@ test('handles that were declared earlier follow the clock and the resets, and ne
   await worker.idle();
   expect(sent).toEqual(['later']);
 
-  await store.stop();
+  await store.close();
   await expect(users.get(1)).rejects.toMatchObject(CLOSED);
   expect(readdirSync(directory)).toEqual([]);
 });
@@ -86,7 +86,7 @@ test('a Quoin that has begun to open is rejected, and so is anything else', asyn
     await expect(createTestStore({ for: other as never })).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
 });
 
-test('a Quoin from another bundle uses the test store, and the process ends without stop', async () => {
+test('a Quoin from another bundle uses the test store, and the process ends without close', async () => {
   const code = `const db = new (require('quoin/client').Quoin)('redis://127.0.0.1:1/shop');
     const mails = db.queue('mails', require('zod').string());
     require('quoin/testing').createTestStore({ for: db }).then(async (store) => {

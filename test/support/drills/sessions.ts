@@ -113,7 +113,7 @@ export const SESSIONS: Readonly<Record<string, Workload>> = {
     const follow = async (prefix: string): Promise<string[]> => {
       const seen: string[] = [];
       const changes = bucket.watch({ prefix });
-      await changes.begun;
+      await changes.ready();
       (async () => {
         for await (const { key, value } of changes) seen.push(`${key}=${String(value)}`);
       })().catch((error: unknown) => seen.push(String(error)));

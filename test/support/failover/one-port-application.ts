@@ -27,7 +27,7 @@ const worker = jobs.work(({ value, complete }) => complete((tx) => tx.set(`done:
 const watch = bucket.watch({ prefix: 'done:' });
 const changes = watch[Symbol.asyncIterator]();
 const news = store.subscribe(name);
-await Promise.all([watch.begun, news.ready()]);
+await Promise.all([watch.ready(), news.ready()]);
 
 const heard = new Set<string>();
 const listening = (async () => {

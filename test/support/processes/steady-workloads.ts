@@ -125,7 +125,7 @@ export async function useWatch(loops: Loops, bucket: Bucket): Promise<FinalCheck
   const seen = new Map<string, number>();
   const problems: string[] = [];
   const changes = bucket.watch({ prefix: 'watched:' });
-  await changes.begun;
+  await changes.ready();
   const follow = async (): Promise<void> => {
     for await (const { type, key, value } of changes) {
       if (type === 'reset') {

@@ -206,7 +206,7 @@ const STEPS = {
         basePort: Number(PORT),
       });
       await use(formatUrl(3));
-      await cluster.stop();
+      await cluster.close();
     }
   },
 

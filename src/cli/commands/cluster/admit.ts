@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { asList, asObject } from '../../../base/encoding/json-values.js';
 import { QuoinError } from '../../../base/errors.js';
-import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
+import { type ConnectionOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 
 interface AdmitOptions extends ConnectionOptions {
@@ -20,7 +20,7 @@ Examples:
   $ quoin cluster admit shard1 shard1-replica1 --accept-loss`;
 
 export function addAdmitCommand(cluster: Command, { io }: CliContext): void {
-  withHttp(cluster.command('admit'))
+  withConnection(cluster.command('admit'))
     .description('let in a node that waits with an empty data directory')
     .argument('<id...>', 'the waiting nodes')
     .option('--accept-loss', 'give up the data that only their former directories have')

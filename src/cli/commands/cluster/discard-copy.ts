@@ -4,7 +4,7 @@ import { asList, asObject } from '../../../base/encoding/json-values.js';
 import { QuoinError } from '../../../base/errors.js';
 import { queryNode } from '../../../client/transport/single-request.js';
 import { sendToMember } from '../../clients/member-requests.js';
-import { type NodeOptions, withCluster, withHttp } from '../../connection.js';
+import { type NodeOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 
 interface DiscardOptions extends NodeOptions {
@@ -20,7 +20,7 @@ Examples:
   $ quoin cluster discard-copy n3 --accept-loss`;
 
 export function addDiscardCopyCommand(cluster: Command, { io }: CliContext): void {
-  withHttp(cluster.command('discard-copy'))
+  withConnection(cluster.command('discard-copy'))
     .description('give up the keys that a node cannot set aside')
     .argument('<id>', 'the waiting node')
     .option('--accept-loss', 'give them up although they may be the last copy')

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { asList, asObject } from '../../../base/encoding/json-values.js';
 import { QuoinError } from '../../../base/errors.js';
-import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
+import { type ConnectionOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 
 interface FailoverOptions extends ConnectionOptions {
@@ -12,7 +12,7 @@ interface FailoverOptions extends ConnectionOptions {
 }
 
 export function addFailoverCommand(cluster: Command, { io }: CliContext): void {
-  withHttp(cluster.command('failover'))
+  withConnection(cluster.command('failover'))
     .description('promote another node to primary')
     .argument('<group>', 'a shard by its name, or a group by its number')
     .option('--to <node>', 'the new primary; required while the current primary is reachable')

@@ -7,7 +7,7 @@ import type { ClusterStatus, GroupSummary, RingNodeStatus } from '../../../api/s
 import { computeVerdict } from '../../../api/status/verdict.js';
 import { listNodeWarnings } from '../../../api/status/warnings.js';
 import { visibleLine } from '../../../base/visible-text.js';
-import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
+import { type ConnectionOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 import { checkShutdownSafety } from '../../shutdown-safety.js';
 import { listAdvice } from '../../status/advice.js';
@@ -132,7 +132,7 @@ export function addClusterCommand(program: Command, context: CliContext): void {
       '\nExamples:\n  $ quoin cluster status\n  $ quoin cluster add\n  $ quoin cluster plan --remove n4\n  $ quoin cluster remove n4',
     );
 
-  withHttp(cluster.command('status'))
+  withConnection(cluster.command('status'))
     .description('show nodes, versions, groups, leaders, epochs, lag and health')
     .option(
       '--check',

@@ -9,7 +9,7 @@ import type { ClusterStatus, NodeStatus } from '../../../api/status/summary.js';
 import { QuoinError } from '../../../base/errors.js';
 import type { ClusterClient } from '../../clients/cluster-client.js';
 import { canPrompt, promptToConfirm } from '../../confirmation.js';
-import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
+import { type ConnectionOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../../io.js';
 import { fetchClusterStatus } from '../../status/collect.js';
 import { removeLocalNode } from '../../up/local-removal.js';
@@ -107,7 +107,7 @@ async function removeNode(removal: NodeRemoval, options: LeavingOptions, context
 
 export function addMemberCommands(cluster: Command, context: CliContext): void {
   const leaving = (command: Command): Command =>
-    withHttp(command)
+    withConnection(command)
       .option('--no-wait', 'do not wait for completion')
       .option('--yes', 'skip the confirmation')
       .option('--json', 'print a JSON object');

@@ -13,7 +13,7 @@ import {
   planMembership,
 } from '../../../cluster/membership-plan.js';
 import type { PlacementMoves } from '../../../placement/moves.js';
-import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
+import { type ConnectionOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 import { formatTable } from '../../table.js';
 
@@ -98,7 +98,7 @@ function formatPlan(map: ClusterMap, moves: MembershipPlan): string {
 }
 
 export function addPlanCommand(cluster: Command, { io }: CliContext): void {
-  withHttp(cluster.command('plan'))
+  withConnection(cluster.command('plan'))
     .description('preview what would move if nodes were added or removed')
     .option('--add <id[:zone[:weight]]>', 'plan to add this node; may be repeated', parsePlannedNode, [])
     .option(

@@ -1,6 +1,6 @@
 /** `quoin cluster raise-level`: completes a rolling upgrade by raising the cluster's level. */
 import type { Command } from 'commander';
-import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
+import { type ConnectionOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 
 interface RaiseOptions extends ConnectionOptions {
@@ -8,7 +8,7 @@ interface RaiseOptions extends ConnectionOptions {
 }
 
 export function addRaiseLevelCommand(cluster: Command, { io }: CliContext): void {
-  withHttp(cluster.command('raise-level'))
+  withConnection(cluster.command('raise-level'))
     .description('finish an update: enable the new version’s features; nodes cannot be downgraded afterwards')
     .option('--json', 'print a JSON object')
     .addHelpText(

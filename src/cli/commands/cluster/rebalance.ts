@@ -8,7 +8,7 @@ import { counted, describeMoving } from '../../../api/status/progress.js';
 import { asList, asObject, type JsonObject } from '../../../base/encoding/json-values.js';
 import { MEASURES, type Measure } from '../../../services/rebalance/types.js';
 import type { ClusterClient } from '../../clients/cluster-client.js';
-import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
+import { type ConnectionOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 import { formatTable } from '../../table.js';
 import { pollUntilDone } from '../../watching.js';
@@ -122,7 +122,7 @@ async function rebalance(
 }
 
 export function addRebalanceCommand(cluster: Command, context: CliContext): void {
-  withHttp(cluster.command('rebalance'))
+  withConnection(cluster.command('rebalance'))
     .description('balance the groups by migrating slots, or pause slot migration')
     .addOption(
       new Option('--by <measure>', 'what to balance: number of slots, bytes of data, or recent requests')

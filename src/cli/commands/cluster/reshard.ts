@@ -16,7 +16,7 @@ import { formatAddress, parseAddress } from '../../../base/network/address.js';
 import { formatShardFile } from '../../../config/index.js';
 import { differenceBetween, listShardNodes, type ShardDescription } from '../../../topology/static/shards.js';
 import type { ClusterClient } from '../../clients/cluster-client.js';
-import { type ConnectionOptions, integerOption, withHttp } from '../../connection.js';
+import { type ConnectionOptions, integerOption, withConnection } from '../../connection.js';
 import { type CliContext, type CliIo, printJson, printLine, quoteForShell, shortPath } from '../../io.js';
 import { Drafts } from '../../shards/drafts.js';
 import { type CurrentShards, ShardedStore } from '../../shards/sharded-store.js';
@@ -198,7 +198,7 @@ function listStartCommands(
 
 export function addReshardCommand(cluster: Command, context: CliContext): void {
   const { io } = context;
-  withHttp(cluster.command('reshard'))
+  withConnection(cluster.command('reshard'))
     .description('double or halve the number of shards of a store that one file describes')
     .option(
       '--shards <count>',

@@ -6,7 +6,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { counted } from '../../../api/status/progress.js';
 import { asList, asObject, type JsonObject } from '../../../base/encoding/json-values.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
-import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
+import { type ConnectionOptions, withCluster, withConnection } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 import { formatTable } from '../../table.js';
 import { pollUntilDone } from '../../watching.js';
@@ -80,7 +80,7 @@ function formatSlots(response: JsonObject): string {
 
 export function addSlotsCommand(cluster: Command, context: CliContext): void {
   const { io } = context;
-  withHttp(cluster.command('slots'))
+  withConnection(cluster.command('slots'))
     .description('show which group owns which slots, or move some to another group')
     .argument('[slots]', 'the slots to move, FIRST or FIRST-LAST', slotRange)
     .option('--to <group>', 'the target group', groupNumber)

@@ -9,7 +9,7 @@ import {
   findBucketName,
   integerOption,
   withCluster,
-  withHttp,
+  withConnection,
 } from '../../connection.js';
 import { type CliIo, printJson, printLine } from '../../io.js';
 import { formatTable } from '../../table.js';
@@ -22,7 +22,7 @@ export interface StructureOptions extends ConnectionOptions {
 }
 
 export function addStructureSubcommand(parent: Command, name: string, json: string): Command {
-  return withHttp(parent.command(name))
+  return withConnection(parent.command(name))
     .option('--bucket <name>', 'bucket to use')
     .option('--json', `print ${json}`);
 }
