@@ -47,7 +47,11 @@ async function checkTargets(
   targets: readonly Target[],
   login: Login,
 ): Promise<void> {
-  const known = await fetchNodeInfo(seed);
+  // A Redis Cluster rejects the command, and has no id.
+  const known = await fetchNodeInfo(seed).catch((error: unknown) => {
+    if (error instanceof RespError) return { clusterId: undefined, http: undefined };
+    throw error;
+  });
   const isBehindTunnel = await detectTunnel(known, login);
   for (const { host, port } of targets) {
     if (host === seedNode.host && port === seedNode.port) continue;

@@ -413,18 +413,14 @@ describe('a write whose reply is lost', () => {
     },
   );
 
-  test('is retried for createBucket, which fails with NOT_SUPPORTED on an old node', async () => {
+  test('is retried for createBucket', async () => {
     let requests = 0;
     const flaky = await fakeHttp((request, response) => {
-      if (request.url === '/v1/buckets/old') problem(response, 405, 'METHOD_NOT_ALLOWED');
-      else if (request.method === 'PUT' && ++requests === 1) request.socket.destroy();
+      if (request.method === 'PUT' && ++requests === 1) request.socket.destroy();
       else response.end('{}');
     });
     expect(await client([flaky]).createBucket({ name: 'orders' })).toMatchObject({ name: 'orders' });
     expect(requests).toBe(2);
-    expect(await rejection(client([flaky]).createBucket({ name: 'old' }))).toMatchObject({
-      code: 'NOT_SUPPORTED',
-    });
   });
 
   test('is not retried if its bucket was dropped or has an unknown replication', async () => {

@@ -198,10 +198,8 @@ export class RestoreTargets {
         'BUCKET_NOT_EMPTY',
         `${full.length === 1 ? 'bucket' : 'buckets'} ${full.join(', ')} already ${full.length === 1 ? 'holds' : 'hold'} keys; nothing was restored`,
       );
-    // Nodes of earlier versions do not report the next id.
-    if (typeof nextId !== 'number') return;
     const candidates = [...this.#wanted.values(), ...emptyDatabases];
-    for (const planned of planDatabases(candidates, new Set(this.#existing.keys()), nextId))
+    for (const planned of planDatabases(candidates, new Set(this.#existing.keys()), Number(nextId)))
       await this.#findOrCreate(planned);
   }
 

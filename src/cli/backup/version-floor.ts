@@ -19,12 +19,7 @@ const MIN_ELAPSED_MS = 60_000;
 /** A target whose cluster time is behind its wall clock by more than this has slept. */
 const MAX_LAG_MS = 1000;
 /** These errors do not end the restore, which is still better than none. */
-const CANNOT_RAISE: ReadonlySet<ErrorCode> = new Set([
-  'LEVEL_TOO_LOW',
-  'UNKNOWN_COMMAND',
-  'NOT_PERMITTED',
-  'WRONG_ARGUMENTS',
-]);
+const CANNOT_RAISE: ReadonlySet<ErrorCode> = new Set(['LEVEL_TOO_LOW', 'NOT_PERMITTED', 'WRONG_ARGUMENTS']);
 
 type FloorOptions = Pick<TargetsOptions, 'client' | 'commands' | 'warn'>;
 

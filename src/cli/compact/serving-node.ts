@@ -29,14 +29,7 @@ async function compactAt(
   login: Login,
   timeoutMs: number,
 ): Promise<CompactionResult> {
-  let status = await queryNode(address, PATH, timeoutMs, { login, method: 'POST' }).catch(
-    (error: unknown) => {
-      if (!(error instanceof QuoinError) || error.code !== 'NOT_FOUND') throw error;
-      throw new QuoinError('NOT_SUPPORTED', 'its version cannot compact while it serves', {
-        remedy: 'Update the node, or stop it and use --dir.',
-      });
-    },
-  );
+  let status = await queryNode(address, PATH, timeoutMs, { login, method: 'POST' });
   while (status.node === node.id && status.state === 'running') {
     await sleep(POLL_MS);
     status = await queryNode(address, PATH, timeoutMs, { login });

@@ -16,14 +16,12 @@ export interface Destination {
   readonly allowsMulti: boolean;
   /** False for eventual buckets, which hold only strings. */
   readonly hasCollections: boolean;
-  /** Nodes of Quoin 0.4 and earlier do not report the versions of all keys. */
-  readonly hasVersions: boolean;
   /** The value is undefined if the user may not run INFO. */
   readonly settings: ListedBucket | undefined;
 }
 
-/** Tests whether a bucket supports cross-slot transactions (the two keys are in different slots), collections and versions. */
-const PROBE = [['MULTI'], ['EXISTS', 'a'], ['EXISTS', 'b'], ['EXEC'], ['LLEN', 'a'], ['QUOIN.KEYVERSION']];
+/** Tests whether a bucket supports cross-slot transactions (the two keys are in different slots) and collections. */
+const PROBE = [['MULTI'], ['EXISTS', 'a'], ['EXISTS', 'b'], ['EXEC'], ['LLEN', 'a']];
 
 export class Destinations {
   /** The one database to import, or undefined for all. */
@@ -103,15 +101,12 @@ export class Destinations {
   async #probe(database: number, connection: Connection): Promise<Destination | undefined> {
     const name = this.findName(database);
     try {
-      const [multi, , , transaction, length, version] = await connection.retry(name, PROBE);
+      const [multi, , , transaction, length] = await connection.retry(name, PROBE);
       // Unlike the probe, DBSIZE needs no right to particular keys.
       await connection.call(name, 'DBSIZE');
       return {
         name,
         settings: [...this.#quoin.buckets.values()].find((listed) => listed.name === name),
-        hasVersions: !(
-          version instanceof RespError && connection.toError(version).code === 'UNKNOWN_COMMAND'
-        ),
         allowsMulti: !(multi instanceof RespError),
         hasTransactions: Array.isArray(transaction),
         hasCollections: !(length instanceof RespError && connection.toError(length).code === 'NOT_SUPPORTED'),

@@ -207,10 +207,8 @@ export class TargetBucket {
     return [...batch.values()];
   }
 
-  /** For nodes that do not report versions, every key has the version 1. */
   #buildVersionRead(key: Buffer): CommandArgv {
-    const { name, hasVersions } = this.destination;
-    return hasVersions ? ['QUOIN.KEYVERSION', name, key] : ['EXISTS', key];
+    return ['QUOIN.KEYVERSION', this.destination.name, key];
   }
 
   #buildReads(batch: readonly BatchKey[]): CommandArgv[] {

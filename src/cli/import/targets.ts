@@ -327,11 +327,7 @@ function checkBucketSettings(
   destination: Destination,
   summary: KeySummary | undefined,
 ): void {
-  const { name, settings, hasVersions, hasTransactions } = destination;
-  if (!hasVersions)
-    warn(
-      'the nodes are too old to report versions and eviction, so values that other clients change, or that are evicted, go unnoticed',
-    );
+  const { name, settings, hasTransactions } = destination;
   if (settings === undefined)
     warn(`the user may not run INFO, so a default TTL or eviction of the bucket ${name} goes unnoticed`);
   if (settings === undefined || (summary === undefined && !follows)) return;

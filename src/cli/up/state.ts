@@ -62,7 +62,7 @@ export function findSupervisor(dir: string): UpProcess | undefined {
     const isAlive = (): boolean => isProcessAlive(pid, began);
     if (!isAlive()) return undefined;
     if (isLocked === true) return isLockedByKernel(path) ? { pid, isAlive } : undefined;
-    // Version 0.7 takes no lock. Without start times, its file must at least be of this boot.
+    // Not every file system has the lock. Without start times, the file must at least be of this boot.
     const isProved = readProcessStart(pid) === began && began !== '';
     return isProved || statSync(path).mtimeMs > Date.now() - 1000 * uptime() ? { pid, isAlive } : undefined;
   } catch {

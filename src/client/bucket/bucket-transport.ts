@@ -57,7 +57,7 @@ export interface Page<Item> {
 /** The parts of a bucket's policy on which tables and queues depend. */
 export interface BucketTraits {
   readonly areKeysTogether: boolean;
-  /** Whether no bucket of the cluster can keep its keys together. Nodes of 0.8 and earlier do not report this. */
+  /** Whether no bucket of the cluster can keep its keys together. */
   readonly isAlwaysSpread: boolean;
   /** Whether keys are removed when they are idle, or to free memory. */
   readonly evicts: boolean;

@@ -113,15 +113,7 @@ export async function requestBucket(
   signal: AbortSignal | undefined,
 ): Promise<void> {
   const body = toPolicyJson(policy);
-  try {
-    await caller.run(new EnsureBucketCall('PUT', `/v1/buckets/${policy.name}`, body), signal);
-  } catch (cause) {
-    if (!(cause instanceof QuoinError) || cause.code !== 'METHOD_NOT_ALLOWED') throw cause;
-    throw new QuoinError('NOT_SUPPORTED', 'a node runs a version without createBucket', {
-      cause,
-      remedy: 'Update the nodes, or use `quoin bucket create`.',
-    });
-  }
+  await caller.run(new EnsureBucketCall('PUT', `/v1/buckets/${policy.name}`, body), signal);
 }
 
 /** Code of an earlier hot reload may have made the store, so the symbol is a shared one. */

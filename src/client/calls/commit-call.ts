@@ -13,18 +13,15 @@ import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { type TransactionStep, toCommitOperations } from '../transactions/step.js';
-import type { Attempt } from '../transport/attempts.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 import type { RespValue } from '../transport/resp-reader.js';
 import { encodeBulkString, type RequestWriter } from '../transport/resp-writer.js';
 import { REQUEST_ID_ARG_COUNT, type WriteRequestId } from '../transport/write-sessions.js';
-import { type Transports, unexpectedResponse } from './call.js';
+import { unexpectedResponse } from './call.js';
 import { encodeJsonBytes } from './http-encoding.js';
 import { type EncodedBucketArgs, KeyCall, TOKEN_OPTION, VALUE_TOO_LONG } from './key-call.js';
 import { operationsRequest, parseResults } from './operation-call.js';
 
-/** Matches how a node of an earlier release rejects the operations and fields that it does not know. */
-const UNKNOWN_TO_NODE = /^\[\d+\]\.(op: must be one of|keepTtl: unknown key)/;
 const COMMAND = encodeBulkString('QUOIN.COMMIT');
 
 function toJsonCondition(version: number | undefined): JsonObject {
@@ -118,19 +115,6 @@ export class CommitCall extends KeyCall<true> {
       token: this.#fencingToken,
     });
     return this.#request;
-  }
-
-  override async attempt(transports: Transports, attempt: Attempt): Promise<true> {
-    try {
-      return await super.attempt(transports, attempt);
-    } catch (cause) {
-      if (!(cause instanceof QuoinError) || !UNKNOWN_TO_NODE.test(cause.message)) throw cause;
-      throw new QuoinError(
-        'NOT_SUPPORTED',
-        'a node runs a version whose transactions cannot read ranges, keep a TTL or write to collections',
-        { cause, remedy: 'Update the nodes.' },
-      );
-    }
   }
 
   decodeResponse(response: HttpResponse): true {

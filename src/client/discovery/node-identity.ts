@@ -12,7 +12,7 @@ export interface NodeIdentity {
   /** Undefined until the node has a cluster map. */
   readonly clusterId: string | undefined;
   readonly nodeId?: string | undefined;
-  /** Changes at each start. Nodes up to version 0.6 have none. */
+  /** Changes at each start. */
   readonly runId?: string | undefined;
   /** The HTTP address that the node advertises, or undefined while it starts. */
   readonly http: string | undefined;

@@ -60,38 +60,21 @@ const NEXT_SEED_DELAY_MS = 250;
 const REPLY_MS = 1000;
 /** The distance from a node's Redis port to its HTTP port, as `quoin up` assigns them. */
 const HTTP_PORT_OFFSET = 1000;
-/** From this level on, no node of a cluster is too old to serve HTTP on its Redis port. */
-const SHARED_PORT_LEVEL = 5;
-const UNKNOWN_SUBCOMMAND = /^ERR unknown subcommand/i;
 
-function parseInfoField(information: string, name: string): string | undefined {
-  return new RegExp(`^${name}:(\\S+)\\s*$`, 'm').exec(information)?.[1];
-}
-
-/** Uses a command that every user may run. Nodes of version 0.1 report the same facts only in INFO, which many users may not run. */
+/** Uses a command that every user may run. Rejects with `RespError` if the server is not a node. */
 export async function fetchNodeInfo(client: RespClient): Promise<SeedNodeInfo> {
-  const response = await client.command('CLIENT', 'NODE').catch((error: unknown) => {
-    if (error instanceof RespError && UNKNOWN_SUBCOMMAND.test(error.message)) return null;
-    throw error;
-  });
-  const [nodeId, id = '', address, phase, runId, protocols, seenAddress = ''] = Array.isArray(response)
+  const response = await client.command('CLIENT', 'NODE');
+  const [nodeId, id, address, phase, runId, protocols, seenAddress = ''] = Array.isArray(response)
     ? response.map(String)
     : [];
   const route = isSameAddress(client.localAddress, seenAddress) ? 'direct' : 'forwarded';
-  if (phase !== undefined)
-    return {
-      http: address || undefined,
-      clusterId: id || undefined,
-      nodeId,
-      runId,
-      sharedPort: protocols === SERVES_HTTP ? route : undefined,
-      serves: phase === 'serving',
-    };
-  const text = String(await client.command('INFO', 'server', 'cluster'));
   return {
-    http: parseInfoField(text, 'quoin_http_address'),
-    clusterId: parseInfoField(text, 'quoin_cluster_id'),
-    serves: parseInfoField(text, 'quoin_phase') === 'serving',
+    http: address || undefined,
+    clusterId: id || undefined,
+    nodeId,
+    runId,
+    sharedPort: protocols === SERVES_HTTP ? route : undefined,
+    serves: phase === 'serving',
   };
 }
 
@@ -199,7 +182,7 @@ export async function findHttpServer(
       if (!(cause instanceof QuoinError) || cause.code !== 'UNREACHABLE') throw cause;
       throw new QuoinError(cause.code, `${describeMissingHttpPort(response)}: ${cause.message}`, {
         cause,
-        remedy: `Forward the HTTP port to port ${seed.port + HTTP_PORT_OFFSET}. Nodes newer than 0.6 need only their Redis port, unless security.httpOnRespPort is false.`,
+        remedy: `Forward the HTTP port to port ${seed.port + HTTP_PORT_OFFSET}. A node needs only its Redis port, unless security.httpOnRespPort is false or it runs on Bun or Deno.`,
       });
     });
   const search = { addresses: [formatAddress(seed.host, seed.port)], login: seed, searchMs };
@@ -211,11 +194,10 @@ export async function findHttpServer(
     if (sharedPort === 'direct' && performance.now() - startedAtMs > searchMs / 2) throw error;
     return undefined;
   });
-  if (shared !== undefined && Number(shared.map.level ?? SHARED_PORT_LEVEL) >= SHARED_PORT_LEVEL)
-    return shared;
-  // During an update, a load balancer may give any connection to a node that serves no HTTP there. That also holds for a
-  // port that seems direct, since a Service of Kubernetes keeps the addresses of its clients.
-  return (await findReachableHttpPort(response, searchMs, signal)) ?? shared ?? (await findShared());
+  if (shared !== undefined) return shared;
+  // A load balancer may give any connection to a node that serves no HTTP there. That also holds for a port that seems direct,
+  // since a Service of Kubernetes keeps the addresses of its clients.
+  return (await findReachableHttpPort(response, searchMs, signal)) ?? (await findShared());
 }
 
 /** Like `findHttpPort`, but soon resolves to undefined if no candidate accepts a connection. */

@@ -36,7 +36,7 @@ export class LastRun {
       this.#readKey(this.#fallbackKey, signal),
     ]);
     if (fallback?.timeMs !== undefined) {
-      // A client of an earlier release knows only the usual key, and may have run the job since.
+      // A client whose rights cover only the usual key may have run the job since.
       const usualMs = usual?.timeMs ?? 0;
       return usualMs > fallback.timeMs && usualMs <= nowMs ? { ...fallback, timeMs: usualMs } : fallback;
     }

@@ -1,6 +1,6 @@
 /**
  * Sends a worker's `quoin.take-jobs`, which completes the jobs whose handlers have returned, and takes and starts the next ones.
- * If the store rejects it, the callers use the separate commands that every release has. These also name the precise error.
+ * If the store rejects it, the callers use the separate commands. These also name the precise error.
  *
  * Invariant: a completion waits for a take only until the end of its loop iteration.
  */
@@ -18,9 +18,6 @@ import {
 } from '../collections/command.js';
 import { isTransientError } from '../locks/lease.js';
 import type { JobAttempt, JobDelivery, JobStore } from './job-store.js';
-
-/** A cluster that is being updated is tried again after this long. */
-const LEVEL_RETRY_MS = 5000;
 
 interface PendingCompletion {
   readonly attempt: JobAttempt;
@@ -45,7 +42,7 @@ export class TakeJobsCommand {
   readonly #closing: AbortSignal | undefined;
   readonly #ready: CollectionKey;
   readonly #completions: PendingCompletion[] = [];
-  #retryAtMs = Number.NEGATIVE_INFINITY;
+  #isPermitted = true;
 
   constructor(jobs: JobStore, closing: AbortSignal | undefined) {
     this.#jobs = jobs;
@@ -53,13 +50,9 @@ export class TakeJobsCommand {
     this.#ready = new CollectionKey(jobs.bucket, jobs.toKey('ready'));
   }
 
-  get #isAvailable(): boolean {
-    return this.#jobs.bucket.clock.monotonicMs() >= this.#retryAtMs;
-  }
-
   /** Resolves to false if nothing has changed, because the command is rejected or the attempt no longer has the job. */
   complete(attempt: JobAttempt): Promise<boolean> {
-    if (!this.#isAvailable) return Promise.resolve(false);
+    if (!this.#isPermitted) return Promise.resolve(false);
     return new Promise((resolve, reject) => {
       if (this.#completions.push({ attempt, resolve, reject }) === 1)
         this.#jobs.bucket.clock.runtime.defer(() => this.#flush());
@@ -68,7 +61,7 @@ export class TakeJobsCommand {
 
   /** Resolves to undefined if the command is rejected. A delivery whose job has been started is an attempt. */
   take(limit: number): Promise<JobDelivery[] | undefined> {
-    return this.#isAvailable ? this.#send(limit) : Promise.resolve(undefined);
+    return this.#isPermitted ? this.#send(limit) : Promise.resolve(undefined);
   }
 
   #flush(): void {
@@ -77,7 +70,7 @@ export class TakeJobsCommand {
   }
 
   async #send(limit: number): Promise<JobDelivery[] | undefined> {
-    const { bucket, policy } = this.#jobs;
+    const { policy } = this.#jobs;
     const completions = this.#completions.splice(0);
     const args = [String(limit), String(policy.attempts)];
     for (const { attempt } of completions) args.push(attempt.entryId, attempt.id, String(attempt.version));
@@ -92,10 +85,8 @@ export class TakeJobsCommand {
       for (const [at, { resolve }] of completions.entries()) resolve(digits[at] === '1');
       return decodeListReply(rows).map((row) => decodeDelivery(row, decodeIntegerReply(version)));
     } catch (error) {
-      if (hasErrorCode(error, 'UNKNOWN_COMMAND', 'LEVEL_TOO_LOW'))
-        this.#retryAtMs = bucket.clock.monotonicMs() + LEVEL_RETRY_MS;
       // The user's patterns may cover only the ids in use. Each further try would be logged as a denial.
-      else if (hasErrorCode(error, 'NOT_PERMITTED')) this.#retryAtMs = Number.POSITIVE_INFINITY;
+      if (hasErrorCode(error, 'NOT_PERMITTED')) this.#isPermitted = false;
       else if (!(error instanceof QuoinError && error.definite)) {
         for (const { reject } of completions) reject(error);
         throw error;

@@ -1,6 +1,6 @@
 /**
- * Has a node follow an index to its rows (`quoin.read-index`). Where the node does not, the caller reads key by key: below level 5,
- * and for a user whose rights cover only some of the rows.
+ * Has a node follow an index to its rows (`quoin.read-index`). Where the node does not, the caller reads key by key, as for a user
+ * whose rights cover only some of the rows.
  */
 import { decodeIndexPage, type IndexPage } from '../../base/encoding/index-page.js';
 import { type KeyRange, restOfRange } from '../../base/key-range.js';
@@ -15,7 +15,6 @@ import {
 
 /** A loop over an index reads this many rows ahead, unless its limit says how many it needs. */
 export const INDEX_BATCH_ROWS = 100;
-const LEVEL_RETRY_MS = 5000;
 /** The node logs each denial, so a user with narrow rights tries seldom. */
 const DENIAL_RETRY_MS = 600_000;
 
@@ -82,9 +81,10 @@ export class IndexPageFetcher {
         ? undefined
         : decodeIndexPage(decodeBytesReply(page), decodeIntegerReply(aheadMs));
     } catch (error) {
-      const isDenied = hasErrorCode(error, 'NOT_PERMITTED');
-      if (!isDenied && !hasErrorCode(error, 'UNKNOWN_COMMAND', 'LEVEL_TOO_LOW', 'NOT_SUPPORTED')) throw error;
-      this.#retryAtMs = runner.clock.monotonicMs() + (isDenied ? DENIAL_RETRY_MS : LEVEL_RETRY_MS);
+      if (hasErrorCode(error, 'NOT_PERMITTED'))
+        this.#retryAtMs = runner.clock.monotonicMs() + DENIAL_RETRY_MS;
+      // A cluster of 0.9 may still be held below level 5.
+      else if (!hasErrorCode(error, 'LEVEL_TOO_LOW')) throw error;
       return undefined;
     }
   }

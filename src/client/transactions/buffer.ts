@@ -410,7 +410,7 @@ export class TransactionBuffer {
     step.commands = [];
   }
 
-  /** Returns `keep` only where the node must know it, so that the other cases also work with nodes of earlier releases. */
+  /** Returns `keep` only where the transaction does not know the expiry already. */
   async #resolveKeptTtl(step: BufferedKey): Promise<number | 'keep' | undefined> {
     const { write, expected, fetched, newTtlMs } = step;
     if (write !== undefined) return write === 'delete' ? undefined : write.ttlMs;
@@ -468,7 +468,7 @@ export class TransactionBuffer {
     }
   }
 
-  /** Reads the key as a value first, because nodes of earlier releases cannot return a version alone. */
+  /** Reads the key as a value first, which also gives its version unless it is a collection. */
   async #isStored(step: BufferedKey): Promise<boolean> {
     if (step.expected === undefined && (await this.#isCollection(step)))
       this.#observe(step, await fetchKeyVersion(this.source, step.key, this.signal));

@@ -1,7 +1,6 @@
 /** The reads that a transaction sends to the cluster. They pass by any near cache, whose stale values would only make it fail. */
 
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
-import { QuoinError } from '../../base/errors.js';
 import type {
   Bucket,
   Bytes,
@@ -13,7 +12,6 @@ import type {
 } from '../bucket/bucket.js';
 import type { BucketTransport } from '../bucket/bucket-transport.js';
 import type { ExpiringBucket } from '../bucket/expiry.js';
-import { hasErrorCode } from '../bucket/key-errors.js';
 import {
   type CollectionCommand,
   type CollectionCommandRunner,
@@ -70,17 +68,8 @@ export async function fetchKeyVersion(
   key: Buffer,
   signal: AbortSignal | undefined,
 ): Promise<number | 'absent'> {
-  try {
-    const command = { name: 'QUOIN.VERSION', key, args: [key], isWrite: false };
-    return decodeIntegerReply(await source.runCommand(command, { signal })) || 'absent';
-  } catch (cause) {
-    if (!hasErrorCode(cause, 'UNKNOWN_COMMAND')) throw cause;
-    throw new QuoinError(
-      'NOT_SUPPORTED',
-      'a node runs a version whose transactions cannot read collections',
-      { cause, remedy: 'Update the nodes.' },
-    );
-  }
+  const command = { name: 'QUOIN.VERSION', key, args: [key], isWrite: false };
+  return decodeIntegerReply(await source.runCommand(command, { signal })) || 'absent';
 }
 
 /** Returns the reply of a read for a missing key. Handles take null for an empty list. */

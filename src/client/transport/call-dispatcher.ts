@@ -123,7 +123,7 @@ class CallInFlight<Result> implements PendingRespRequest {
     const call = this.#call;
     if (call instanceof KeyCall && call.isPipelined && this.#pipelinedAttempts++ < MAX_PIPELINED_ATTEMPTS) {
       const connection = this.#caller.links?.choose(call, performance.now());
-      if (connection !== undefined && (connection.takesCommits || !(call instanceof CommitCall))) {
+      if (connection !== undefined) {
         call.write(connection.begin(this), this.#attempts.requestId);
         return;
       }

@@ -76,8 +76,7 @@ async function checkServer(
     throw error instanceof NoResponseError ? new NoResponseError(error.message, false, error.cause) : error;
   });
   if (parseRedirect(server, response) !== undefined) {
-    // A proxy of version 0.6 names no cluster. The node that it redirects to is checked in any case.
-    if ((parseRedirectCluster(response) ?? clusterId) === clusterId) return;
+    if (parseRedirectCluster(response) === clusterId) return;
   } else if (response.status !== 200) {
     const problem = parseProblemResponse(response, server.url);
     throw new NoResponseError(problem.message, false, problem);

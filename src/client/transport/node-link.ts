@@ -2,7 +2,7 @@
  * The Redis-protocol connections to one node: one for reads and one for writes, because replies come in request order and a read
  * would otherwise wait for the disk sync of an earlier write.
  *
- * Invariant: a connection is used only after the node has shown that it supports the commands and belongs to the cluster (from
+ * Invariant: a connection is used only after the node has shown that it belongs to the cluster (from
  * here, an address that a node reports may lead to another cluster).
  */
 import type { HostAndPort } from '../../base/network/address.js';
@@ -27,15 +27,13 @@ export interface NodeLinkOptions {
 
 class UnusableNodeError extends Error {}
 
-/** Logs in and checks the node. Throws if the connection is unusable for calls on keys; a node of version 0.1 causes a `RespError`. */
+/** Logs in and checks the node. Throws if the connection is unusable for calls on keys. */
 export async function handshake(client: RespClient, clusterId: string, login: Login): Promise<void> {
   await authenticateConnection(client, login);
   // Every user may ask this.
   const node = await client.command('CLIENT', 'NODE');
   if (!Array.isArray(node) || String(node[1]) !== clusterId)
     throw new UnusableNodeError('the node belongs to another cluster');
-  // The run id and QUOIN.COMMIT came with the same release. An older node would log a warning about the command.
-  client.takesCommits = node[4] !== undefined;
   await client.command('CLIENT', 'ERRORS', 'CODES');
 }
 

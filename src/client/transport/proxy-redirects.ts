@@ -41,7 +41,7 @@ export function parseRedirect(
   return parseNodeUrl(origin);
 }
 
-/** Returns the id of the cluster that a proxy redirects to. Proxies up to version 0.6 do not report it. */
+/** Returns the id of the cluster that a proxy redirects to. */
 export function parseRedirectCluster({ headers }: HttpResponse): string | undefined {
   return headers['quoin-cluster-id']?.toString();
 }

@@ -95,8 +95,6 @@ export function toHandshakeError(error: unknown): unknown {
 }
 
 export class RespClient {
-  /** Whether the handshake has shown that the node has `QUOIN.COMMIT`. */
-  takesCommits = false;
   /** Resolves when the connection has ended. */
   readonly ended: Promise<void>;
   #end: () => void = () => undefined;

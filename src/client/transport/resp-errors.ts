@@ -1,7 +1,7 @@
 /**
  * Error replies of the Redis protocol as errors with the codes of `docs/reference/errors.md`. A node adds the code to each error reply of a
- * connection that has sent `CLIENT ERRORS CODES`. Older nodes do not know that command; for them the code is derived from the
- * reply's first word.
+ * connection that has sent `CLIENT ERRORS CODES`. Before that, as during the login, the code is derived from the reply's first
+ * word.
  */
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
 import { isErrorCode } from './http-errors.js';

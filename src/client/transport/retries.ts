@@ -185,11 +185,8 @@ export class RetryLoop<Result> {
       return false;
     }
     const found = parseJsonObject(response.body);
-    // Nodes of version 0.1 report only the bucket's `replication`.
-    const isLinearizable = found?.linearizable === true || found?.replication === 'raft';
-    if (!isLinearizable && !(found?.recognizesRepeats === true && requestId?.hasVersion === true))
+    if (found?.linearizable !== true && !(found?.recognizesRepeats === true && requestId?.hasVersion === true))
       throw unrepeatable(ambiguousFailure, `a repeat in bucket '${bucket}' would be one more write`);
-    // Nodes before version 0.8 do not report the time here.
     const time = response.headers['quoin-time'];
     if (requestId?.hasExpired(time === undefined ? undefined : Number(time)) === true)
       throw unrepeatable(ambiguousFailure, 'it is old enough for the cluster to have forgotten it');

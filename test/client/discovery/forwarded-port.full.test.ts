@@ -130,34 +130,22 @@ test.each(['silent', 'closed'])('the error names the HTTP port when it is needed
   );
 });
 
-test('during a rolling upgrade, clients of a load balancer use an HTTP port', async () => {
+test('clients of a load balancer use an HTTP port if the next node serves no HTTP on its Redis port', async () => {
   const nodes = createFakeCluster(2);
-  nodes[0]!.store.level = 4;
-  const [updated, old] = [await serve(nodes[0]!), await serve(nodes[1]!, false)];
-  setAddresses(nodes, [updated.resp, old.resp], [updated.http, old.http]);
-  for (const second of [updated, old]) {
-    const { address: url } = await forward(updated.resp, second.resp);
+  const [shared, separate] = [await serve(nodes[0]!), await serve(nodes[1]!, false)];
+  setAddresses(nodes, [shared.resp, separate.resp], [shared.http, separate.http]);
+  const targets = [shared];
+  // Like a Service of Kubernetes, this hands a node the client's own connection.
+  const service = createServer({ pauseOnConnect: true }, (socket) =>
+    (targets.pop() ?? separate).admit(socket),
+  );
+  await once(service.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void service.close());
+  const balancer = await forward(shared.resp, separate.resp);
+  for (const url of [balancer.address, `127.0.0.1:${(service.address() as AddressInfo).port}`])
     expect(await withCluster({ url, timeout: 15_000 }, new MemoryIo(), async ({ address }) => address)).toBe(
-      updated.http,
+      shared.http,
     );
-  }
-});
-
-test('during a rolling upgrade, a load balancer that preserves client addresses is bypassed too', async () => {
-  const nodes = createFakeCluster(2);
-  nodes[0]!.store.level = 4;
-  const [updated, old] = [await serve(nodes[0]!), await serve(nodes[1]!, false)];
-  setAddresses(nodes, [updated.resp, old.resp], [updated.http, old.http]);
-  for (const targets of [[updated], [updated, updated]]) {
-    // Like a Service of Kubernetes, this hands a node the client's own connection.
-    const service = createServer({ pauseOnConnect: true }, (socket) => (targets.pop() ?? old).admit(socket));
-    await once(service.listen(0, '127.0.0.1'), 'listening');
-    onTestFinished(() => void service.close());
-    const url = `127.0.0.1:${(service.address() as AddressInfo).port}`;
-    expect(await withCluster({ url, timeout: 15_000 }, new MemoryIo(), async ({ address }) => address)).toBe(
-      updated.http,
-    );
-  }
 });
 
 test('without a password, compaction needs the forwarded HTTP port of the node', async () => {

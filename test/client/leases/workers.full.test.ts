@@ -90,7 +90,7 @@ describe('a worker', () => {
 
   test('takes at most twice its concurrency while completions hang, and goes on after them', async () => {
     const { bucket, other, started, work, onCommand } = await openQueue(5);
-    onCommand('QUOIN.TAKE-JOBS', () => Promise.reject(new QuoinError('UNKNOWN_COMMAND', 'an old node')));
+    onCommand('QUOIN.TAKE-JOBS', () => Promise.reject(new QuoinError('NOT_PERMITTED', 'narrow rights')));
     vi.spyOn(bucket, 'commit').mockImplementation((...args) => sleep(100).then(() => other.commit(...args)));
     work();
     await pass(1000);

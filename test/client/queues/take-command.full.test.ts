@@ -76,7 +76,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
 
   test('a worker that falls back to separate commands runs many jobs concurrently', async () => {
     const { bucket, runJobs } = await openQueue(way);
-    rejectTakes(bucket, 'UNKNOWN_COMMAND', () => true);
+    rejectTakes(bucket, 'NOT_PERMITTED', () => true);
     expect((await runJobs(listNumbers(100), 50)).errors).toEqual([]);
   });
 });
@@ -86,28 +86,6 @@ test('jobs that exceed the size of one reply all run', async () => {
   const values = ['x'.repeat(100_000), ...listNumbers(300).map((value) => value.padEnd(500, 'é'))];
   expect((await runJobs(values, 1000)).errors).toEqual([]);
 });
-
-test.each(['UNKNOWN_COMMAND', 'LEVEL_TOO_LOW'] as const)(
-  'after %s a worker falls back to separate commands, and later retries QUOIN.TAKE-JOBS',
-  async (code) => {
-    const { bucket, runJobs } = await openQueue('an embedded node');
-    const clock = vi.spyOn(bucket.clock, 'monotonicMs').mockReturnValue(0);
-    onTestFinished(() => clock.mockRestore());
-    const runCommand = bucket.runCommand.bind(bucket);
-    let rejections = 0;
-    vi.spyOn(bucket, 'runCommand').mockImplementation(async (...args) => {
-      if (args[0].name !== TAKE || bucket.clock.monotonicMs() > 0) return await runCommand(...args);
-      throw new QuoinError(code, `rejection ${++rejections}`);
-    });
-    const { commands, errors } = await runJobs(
-      listNumbers(10),
-      1,
-      (value) => value === '3' && clock.mockReturnValue(5000),
-    );
-    const count = (wanted: string): number => commands.filter(({ name }) => name === wanted).length;
-    expect([rejections, count('xreadgroup'), count('quoin.take-jobs'), errors]).toEqual([1, 4, 7, []]);
-  },
-);
 
 test('a completion whose outcome stays unknown does not run its job again', async () => {
   const { bucket, runJobs } = await openQueue('an embedded node');

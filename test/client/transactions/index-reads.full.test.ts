@@ -2,7 +2,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
-import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
+import { QuoinError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { type Bucket, connect, type RowEntry } from '../../../src/client/index.js';
 import type { StructureBucket } from '../../../src/client/transactions/structures.js';
@@ -120,19 +120,12 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
     expect(await listIds(users.index('byTeam').entries())).toEqual(['b', 'c']);
   });
 
-  test('is read key by key at level 4, until the level rises', async () => {
-    const clock = vi.spyOn((bucket as StructureBucket).clock, 'monotonicMs').mockReturnValue(0);
-    onTestFinished(() => clock.mockRestore());
-    store.machine.level = 4;
-    onTestFinished(() => void Object.assign(store.machine, { level: HIGHEST_LEVEL }));
-    const read = () => users.index('byEmail').get('a@x');
-    expect(await listIds(users.index('byTeam').entries())).toEqual(['a', 'b', 'c']);
-    expect(await listCommands(read, toUser('a'))).toEqual(['quoin.get', 'quoin.get']);
-    expect(await bucket.transaction((tx) => tx.table(users).index('byEmail').get('b@x'))).toEqual(
-      toUser('b'),
+  test('is read key by key while a cluster of 0.9 is held below level 5', async () => {
+    vi.spyOn(bucket as StructureBucket, 'runCommand').mockRejectedValueOnce(
+      new QuoinError('LEVEL_TOO_LOW', 'the command needs level 5'),
     );
-    store.machine.level = HIGHEST_LEVEL;
-    clock.mockReturnValue(5000);
+    const read = () => users.index('byEmail').get('a@x');
+    expect(await listCommands(read, toUser('a'))).toEqual(['quoin.get', 'quoin.get']);
     expect(await listCommands(read, toUser('a'))).toEqual([READ_INDEX]);
   });
 

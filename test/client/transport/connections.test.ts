@@ -209,7 +209,7 @@ describe('the links to leaders', () => {
   test('send reads and writes to the leader of their bucket, on separate connections', async () => {
     const { choose } = await openLinks(toView([1, 2, 3], 2));
     expect([choose()?.port, choose(false)?.port, choose() === choose(false)]).toEqual([3, 3, false]);
-    expect([choose()?.client.takesCommits, choose()?.commands.at(-1)]).toEqual([true, 'CLIENT ERRORS CODES']);
+    expect(choose()?.commands.at(-1)).toBe('CLIENT ERRORS CODES');
   });
 
   test('never use a node of another cluster', async () => {
@@ -217,11 +217,6 @@ describe('the links to leaders', () => {
       port === 1 ? OTHER_CLUSTER : undefined,
     );
     expect([choose()?.port, streams[0]!.client.usable]).toEqual([2, false]);
-  });
-
-  test('send no commit to a node of an earlier release', async () => {
-    const { choose } = await openLinks(toView([1]), () => '*2\r\n$1\r\nn\r\n$4\r\nours\r\n');
-    expect(choose()?.client.takesCommits).toBe(false);
   });
 
   test('use another node while a connection is broken, and reconnect after a pause', async () => {

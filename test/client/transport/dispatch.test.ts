@@ -265,17 +265,6 @@ describe('a pipelined call', () => {
     await settle();
     expect([write.outcome, pipelined.length, requests]).toEqual([code, 1, []]);
   });
-
-  test('that commits goes to its leader over HTTP if the node lacks the command', async () => {
-    const { bucket, connection, dispatcher, findLeader, pipelined, requests } = openScriptedCluster({
-      isPipelined: true,
-    });
-    connection.takesCommits = false;
-    findLeader.mockReturnValue(dispatcher.http.nodes.all[2]);
-    observe(bucket.commit([DELETION], {}));
-    await settle();
-    expect([pipelined, requests]).toMatchObject([[], [{ port: 3 }]]);
-  });
 });
 
 test.each([

@@ -49,7 +49,6 @@ test.each<[string, string | number, Outcome[]]>([
   ['its login is rejected', 'NOT_AUTHENTICATED', [REFUSED, toProblem('NOT_AUTHENTICATED')]],
   ['a newer node reports an unknown code', 'INTERNAL', [toProblem('NEWER_CODE'), RAFT, DONE]],
   ['a lost reply is followed by success', 7, [LOST, RAFT, LOST, RAFT, DONE]],
-  ['a node of version 0.1 describes its bucket', 7, [LOST, toResponse({ replication: 'raft' }), DONE]],
   ['a node reports an unknown outcome, and another succeeds', 7, [UNKNOWN, RAFT, DONE]],
   ['the first nodes cannot describe its bucket', 7, [LOST, REFUSED, NO_LEADER, RAFT, DONE]],
   ['a lost reply is followed by rejections', 'OUTCOME_UNKNOWN', [LOST, RAFT, NO_LEADER]],

@@ -79,8 +79,7 @@ export function openScriptedCluster({ script, isPipelined = false, ...options }:
         else respond(outcome);
       }),
   );
-  const connection: Pick<RespClient, 'takesCommits' | 'begin'> = {
-    takesCommits: true,
+  const connection: Pick<RespClient, 'begin'> = {
     begin(request) {
       const writer = new RequestWriter();
       let text = '';

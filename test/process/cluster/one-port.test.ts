@@ -3,11 +3,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { QUOIN, ROOT } from '../../../bench/support/checkout.js';
 import type { RunningProcess } from '../../../bench/support/processes.js';
-import { unpackRelease } from '../../../bench/support/releases.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { quoin } from '../../cli/memory-io.js';
 import { campaignTest } from '../../support/campaign-test.js';
-import { variants } from '../../support/effort.js';
 import { APPLICATION_HOST, DEADLINE_MS, POLL_MS, SERVERS, Site } from '../../support/failover/site.js';
 import { buildProgram } from '../../support/processes/program.js';
 import { requireTools } from '../../support/tools.js';
@@ -16,7 +14,7 @@ requireTools('curl', 'haproxy', 'iproute2', 'namespaces', 'nftables', 'util-linu
 
 const timeout = 2 * DEADLINE_MS;
 /** These ports of the application's machine lead to the same ones of the first server, less 10,000. */
-const [TUNNEL, BALANCER, OLD_NODE] = [17_001, 16_379, 17_101];
+const [TUNNEL, BALANCER, LONE_NODE] = [17_001, 16_379, 17_101];
 
 let site: Site;
 let made: { ca: string; password: string; nodes: { id: string; host: string; configuration: string }[] };
@@ -40,7 +38,7 @@ const run = (port: number, words: string): Promise<string> =>
 /** Unix sockets cross network namespaces, as an SSH connection crosses a firewall. */
 async function startTunnels(): Promise<void> {
   const relay = (host: string, route: (port: number, socket: string) => readonly [string, string]) => {
-    const lines = [TUNNEL, BALANCER, OLD_NODE].flatMap((port) => {
+    const lines = [TUNNEL, BALANCER, LONE_NODE].flatMap((port) => {
       const [from, to] = route(port, toPath(`${port}.socket`));
       return [`listen ${port}`, `bind ${from}`, `server only ${to}`];
     });
@@ -157,20 +155,19 @@ campaignTest(
 );
 
 // `test/client/discovery/forwarded-port.full.test.ts` expects the same error.
-campaignTest.each(variants(['of 0.6', 'that serves no HTTP there']))(
-  'with a node %s, the error names the missing port',
+campaignTest(
+  'with a node that serves no HTTP there, the error names the missing port',
   { timeout },
-  async (kind) => {
-    const script = kind === 'of 0.6' ? unpackRelease('0.6.0', toPath('release')).program : QUOIN;
-    const configuration = site.writeFile('old.yaml', [
-      `node: { id: old, dataDir: '${toPath('old')}' }`,
+  async () => {
+    const configuration = site.writeFile('lone.yaml', [
+      `node: { id: lone, dataDir: '${toPath('lone')}' }`,
       'listen: { resp: 127.0.0.1:7101, http: 127.0.0.1:8101, grpc: 127.0.0.1:9101 }',
     ]);
-    const command = [process.execPath, script, 'start', '--config', configuration];
+    const command = [process.execPath, QUOIN, 'start', '--config', configuration];
     const node = await site.start(SERVERS[0], 'env', 'QUOIN_HTTP_ON_RESP_PORT=false', ...command);
     onTestFinished(() => node.stop());
     await waitFor(
-      'the old node',
+      'the lone node',
       DEADLINE_MS,
       () => site.run(SERVERS[0], 'curl', '-f', 'http://127.0.0.1:8101/readyz'),
       POLL_MS,
@@ -182,7 +179,7 @@ campaignTest.each(variants(['of 0.6', 'that serves no HTTP there']))(
       'bucket',
       'list',
       '--url',
-      `127.0.0.1:${OLD_NODE}`,
+      `127.0.0.1:${LONE_NODE}`,
     );
     await expect(listing).rejects.toThrow('its HTTP port (127.0.0.1:8101) is needed too');
   },
