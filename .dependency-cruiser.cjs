@@ -113,7 +113,7 @@ const PUBLIC_FILES = {
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
     near-caches options) queues/(permanent-job-error producer types) tables/(lookups/conditions types) transactions/(outer-calls run step types) transport/(attempts
     call-dispatcher caller-clock http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader
-    resp-transport single-request tls)`,
+    single-request tls)`,
 };
 
 function toPublicPaths(layer, files) {

@@ -1,8 +1,8 @@
 /** Gives each simulated client a Redis connection to one bucket, and connects again when it breaks. */
 import type { ErrorCode } from '../../src/base/errors.js';
+import type { CommandArgv } from '../../src/client/transport/resp-client.js';
 import { parseErrorReply } from '../../src/client/transport/resp-errors.js';
 import { RespError, type RespValue } from '../../src/client/transport/resp-reader.js';
-import type { CommandArgv } from '../../src/client/transport/resp-transport.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedClient } from '../client.js';
 import type { SimulatedCluster } from '../cluster.js';

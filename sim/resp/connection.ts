@@ -8,8 +8,8 @@
  */
 import { ReplyWriter } from '../../src/api/resp/wire/writer.js';
 import { invariant } from '../../src/base/errors.js';
+import type { CommandArgv } from '../../src/client/transport/resp-client.js';
 import { RespReader, type RespValue } from '../../src/client/transport/resp-reader.js';
-import type { CommandArgv } from '../../src/client/transport/resp-transport.js';
 import type { NodeServer } from '../../src/node/types.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedCluster } from '../cluster.js';

@@ -3,7 +3,7 @@ import { invariant, QuoinError } from '../../src/base/errors.js';
 import { isElementsBucket } from '../../src/base/key-mapping.js';
 import { RestoreRun } from '../../src/cli/backup/restore-run.js';
 import { Staging } from '../../src/cli/backup/staging.js';
-import type { CommandArgv } from '../../src/client/transport/resp-transport.js';
+import type { CommandArgv } from '../../src/client/transport/resp-client.js';
 import { getReplication } from '../../src/keyspace/replication-kinds/index.js';
 import type { BackupChunk } from '../../src/services/backup/format.js';
 import { SimulationViolation } from '../checkers/violation.js';

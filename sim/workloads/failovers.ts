@@ -7,7 +7,7 @@
  * - the write that was given up does not undo the later one, where `docs/start/guarantees.md` promises that;
  * - a node does not close a new connection that reads a key which it leads.
  */
-import type { CommandArgv } from '../../src/client/transport/resp-transport.js';
+import type { CommandArgv } from '../../src/client/transport/resp-client.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { expectText, type SimulatedClient } from '../client.js';
 import type { SimulatedCluster } from '../cluster.js';

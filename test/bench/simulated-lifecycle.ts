@@ -10,7 +10,7 @@ import { changeLimits } from '../../sim/limits.js';
 import { invariant } from '../../src/base/errors.js';
 import { RestoreRun } from '../../src/cli/backup/restore-run.js';
 import { Staging } from '../../src/cli/backup/staging.js';
-import type { CommandArgv } from '../../src/client/transport/resp-transport.js';
+import type { CommandArgv } from '../../src/client/transport/resp-client.js';
 import { unpackReply } from '../../src/keyspace/packed-replies.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
 import type { Node } from '../../src/node/node.js';

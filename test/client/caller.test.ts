@@ -3,8 +3,8 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { type ErrorCode, QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { SOCKET_ADDRESS } from '../../src/base/network/socket-address.js';
-import { ClientCall, type Transports } from '../../src/client/calls/call.js';
-import { type NodeSelector, parseNodeUrl } from '../../src/client/discovery/node-selector.js';
+import { ClientCall } from '../../src/client/calls/call.js';
+import { parseNodeUrl } from '../../src/client/discovery/node-selector.js';
 import type { Attempt } from '../../src/client/transport/attempts.js';
 import { CallDispatcher } from '../../src/client/transport/call-dispatcher.js';
 import { NoResponseError } from '../../src/client/transport/http-exchange.js';
@@ -53,11 +53,7 @@ class ScriptedCall extends ClientCall<string> {
     return this.#isRepeatable;
   }
 
-  selectNodes({ http }: Transports): NodeSelector {
-    return http.nodes;
-  }
-
-  attempt(_transports: Transports, { signal }: Attempt): Promise<string> {
+  attempt(_http: unknown, { signal }: Attempt): Promise<string> {
     this.attempts++;
     const outcome = this.#outcomes.shift();
     if (typeof outcome === 'string') return Promise.resolve(outcome);

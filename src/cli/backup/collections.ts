@@ -9,7 +9,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { QuoinError } from '../../base/errors.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { KEY_LENGTH_END } from '../../engine/legacy/truncated-keys.js';
 import {
   type CollectionId,

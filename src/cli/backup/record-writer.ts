@@ -5,7 +5,7 @@
  * write that depends on another one must follow a call of `finish`.
  */
 
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import { BatchLimit, type BatchTiming, isSlowClusterError, retryWhileSlow } from './slow-cluster.js';
 

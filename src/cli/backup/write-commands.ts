@@ -4,7 +4,7 @@
  */
 import { NEVER_EXPIRES_AT_MS } from '../../base/restore-mark.js';
 import { hash32 } from '../../base/slots.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { type CollectionId, toPlacedRemovalMarker } from '../../keyspace/element-keys.js';
 import type { SpooledRecord } from './sorted-spool.js';
 

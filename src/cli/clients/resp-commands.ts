@@ -1,26 +1,14 @@
 /** Sends Redis commands for the command line: those that only RESP offers, and everything else when no HTTP server is reachable. */
 import { QuoinError } from '../../base/errors.js';
 import { type NodeAddress, toRedisAddress } from '../../client/discovery/node-selector.js';
-import type { Seed } from '../../client/discovery/seeds.js';
-import { CallDispatcher } from '../../client/transport/call-dispatcher.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
-import { CommandCall, IdempotentBatchCall } from './resp-calls.js';
+import { ANY_DATABASE, asArray } from '../redis/connection.js';
+import { type RawCall, RespNodes, type RespNodesOptions } from './resp-nodes.js';
 
-export interface CommandsOptions {
-  /** The seed addresses, most likely first. The first seed's credentials are used for all nodes. */
-  readonly seeds: readonly [Seed, ...Seed[]];
-  /** The expected cluster id. If it is undefined, the first seed decides it. */
-  readonly clusterId: string | undefined;
-  readonly timeoutMs: number;
-  /** If true, learned loopback addresses are not dialled. */
-  readonly isBehindTunnel?: boolean;
+export interface CommandsOptions extends RespNodesOptions {
   /** Whether a tunnel or a load balancer is in between, so that learned addresses may be unreachable. */
   readonly isForwarded?: boolean;
-}
-
-function asArray(value: RespValue | undefined): readonly RespValue[] {
-  return Array.isArray(value) ? value : [];
 }
 
 function parseNodeAddress(value: RespValue | undefined): NodeAddress {
@@ -28,21 +16,16 @@ function parseNodeAddress(value: RespValue | undefined): NodeAddress {
   return toRedisAddress({ host: String(host), port: Number(port) });
 }
 
-function createDispatcher({ seeds, clusterId, timeoutMs, isBehindTunnel }: CommandsOptions): CallDispatcher {
-  const redis = { addresses: seeds, clusterId, isBehindTunnel };
-  return new CallDispatcher({ nodes: [], redis, login: seeds[0], timeoutMs, connectsToLeaders: false });
-}
-
 export class Commands {
   readonly #options: CommandsOptions;
-  readonly #caller: CallDispatcher;
+  readonly #nodes: RespNodes;
   readonly #bucket: string | undefined;
 
-  /** `bucket` is the argument for SELECT, or undefined for the default bucket. `caller` is an open caller to reuse. */
-  constructor(options: CommandsOptions, bucket?: string, caller = createDispatcher(options)) {
+  /** `bucket` is the argument for SELECT, or undefined for the default bucket. `nodes` has connections to reuse. */
+  constructor(options: CommandsOptions, bucket?: string, nodes = new RespNodes(options)) {
     this.#options = options;
     this.#bucket = bucket;
-    this.#caller = caller;
+    this.#nodes = nodes;
   }
 
   get timeoutMs(): number {
@@ -51,7 +34,7 @@ export class Commands {
 
   /** The same connections for another bucket. */
   in(bucket: string | undefined): Commands {
-    return new Commands(this.#options, bucket, this.#caller);
+    return new Commands(this.#options, bucket, this.#nodes);
   }
 
   /** Discovers the other nodes of the cluster, for failover. */
@@ -66,9 +49,9 @@ export class Commands {
   }
 
   addLearned(node: NodeAddress): void {
-    const { nodes } = this.#caller.redis;
-    if (this.#options.isForwarded === true) nodes.addOnceReachable(node);
-    else nodes.add(node);
+    const { selector } = this.#nodes;
+    if (this.#options.isForwarded === true) selector.addOnceReachable(node);
+    else selector.add(node);
   }
 
   /** The nodes that `CLUSTER SLOTS` names as masters. */
@@ -79,25 +62,34 @@ export class Commands {
   }
 
   read(...argv: CommandArgv): Promise<RespValue> {
-    return this.#caller.run(new CommandCall(argv, false, { bucket: this.#bucket }));
+    return this.#run({ commands: [argv], isWrite: false, isIdempotent: false });
   }
 
   /** Reads what only one node can answer. */
   readAt(node: NodeAddress, ...argv: CommandArgv): Promise<RespValue> {
-    return this.#caller.run(new CommandCall(argv, false, { bucket: this.#bucket, node }));
+    return this.#run({ commands: [argv], isWrite: false, isIdempotent: false, node });
   }
 
   /** Sends a command that is executed at most once. Rejects with OUTCOME_UNKNOWN if it is unclear whether it was. */
   write(...argv: CommandArgv): Promise<RespValue> {
-    return this.#caller.run(new CommandCall(argv, true, { bucket: this.#bucket }));
+    return this.#run({ commands: [argv], isWrite: true, isIdempotent: false });
   }
 
   /** Sends idempotent commands that set keys to a given state, and retries until they are answered. */
-  writeIdempotent(commands: readonly CommandArgv[]): Promise<void> {
-    return this.#caller.run(new IdempotentBatchCall(this.#bucket, commands));
+  async writeIdempotent(commands: readonly CommandArgv[]): Promise<void> {
+    await this.#run({ commands, isWrite: true, isIdempotent: true });
   }
 
   close(): void {
-    this.#caller.close();
+    this.#nodes.close();
+  }
+
+  /** Resolves to the reply of the first command. */
+  async #run(call: Omit<RawCall, 'bucket'>): Promise<RespValue> {
+    const bucket = this.#bucket;
+    // A connection selects nothing for this name, so the command would run in the default bucket.
+    if (bucket === ANY_DATABASE) throw new QuoinError('UNKNOWN_BUCKET', "no such bucket ''");
+    const [reply = null] = await this.#nodes.run({ ...call, bucket });
+    return reply;
   }
 }

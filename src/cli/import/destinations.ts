@@ -125,11 +125,7 @@ export class Destinations {
 }
 
 export function ignoreMissingBucket(error: unknown): undefined {
-  if (
-    error instanceof QuoinError &&
-    (error.code === 'UNKNOWN_BUCKET' || error.message.includes('DB index is out of range'))
-  )
-    return undefined;
+  if (error instanceof QuoinError && error.code === 'UNKNOWN_BUCKET') return undefined;
   throw error;
 }
 

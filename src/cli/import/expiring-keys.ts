@@ -7,8 +7,8 @@
  * expire.
  */
 
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { isKeyword } from '../../keyspace/arguments.js';
 import type { DumpedValue } from '../../types/dump/value-codec.js';
 import type { RdbKey } from '../rdb/values.js';

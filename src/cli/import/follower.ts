@@ -6,8 +6,8 @@
 
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { isKeyword } from '../../keyspace/arguments.js';
 import { ANY_DATABASE, asArray, type Connection, ignoreTransient } from '../redis/connection.js';
 import { KeyReader, parsePosition, type ReplicationPosition } from '../redis/key-reader.js';

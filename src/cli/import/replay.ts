@@ -5,8 +5,8 @@
  * keys are marked as stale, and their values are copied from the source. So a failover neither loses nor repeats an increment.
  */
 import { LIMITS } from '../../base/limits.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
 import { commandByName } from '../../commands/registry.js';
 import { isKeyword } from '../../keyspace/arguments.js';

@@ -10,8 +10,8 @@
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { invariant, QuoinError } from '../../base/errors.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { highestVersionAt } from '../../protocol/time/hybrid-clock.js';
 import { type Connection, isTransient } from '../redis/connection.js';
 import { KeyReader, quoteKey } from '../redis/key-reader.js';

@@ -1,16 +1,20 @@
 /**
- * Sends pipelines to Redis or Quoin, and reconnects to the next address when a server fails. It serves one caller at a time, because
- * the selected database belongs to the connection.
+ * The one way in which tools send raw commands to Redis or Quoin. It logs in, checks the server, selects the database, sends
+ * pipelines, and reconnects to the next address when a server fails.
+ *
+ * Invariant: it serves one caller at a time, because the selected database belongs to the connection. Only while it is open may
+ * several callers share it, for the database that it has selected.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../base/errors.js';
 import { formatAddress } from '../../base/network/address.js';
 import { isReachable } from '../../client/discovery/reachability.js';
 import { checkClusterId, type Seed } from '../../client/discovery/seeds.js';
+import { authenticateConnection } from '../../client/transport/login.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { RespClient } from '../../client/transport/resp-client.js';
 import { parseErrorReply } from '../../client/transport/resp-errors.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 
 export interface RetryPolicy {
   /** The timeout for a connection attempt, and for each reply. */
@@ -28,6 +32,8 @@ export interface ServerAddresses {
   readonly isQuoin: boolean;
   /** If it is defined, a server gets commands only after it has shown this id. */
   readonly clusterId?: string | undefined;
+  /** Takes the place of the check of `clusterId`, and rejects if the server must get no command. */
+  readonly checkServer?: (client: RespClient) => Promise<void>;
 }
 
 /** Stands for the database in commands that concern none. The user may lack the right to select database 0. */
@@ -116,6 +122,10 @@ export class Connection {
     return formatAddress(this.#seed.host, this.#seed.port);
   }
 
+  get isOpen(): boolean {
+    return this.#client?.usable === true;
+  }
+
   toError(reply: RespError): QuoinError {
     return this.#server.isQuoin ? parseErrorReply(reply) : toRedisError(this.address, reply);
   }
@@ -130,7 +140,7 @@ export class Connection {
         const [reply] = await pipeline(client, [['SELECT', database]]);
         // After a rejected SELECT, Quoin has no database selected. Other servers keep theirs, and may reject every SELECT.
         if (this.#server.isQuoin) this.#database = ANY_DATABASE;
-        if (reply instanceof RespError) throw this.toError(reply);
+        if (reply instanceof RespError) throw this.#toSelectError(database, reply);
         this.#database = database;
       }
       return await pipeline(client, commands);
@@ -186,13 +196,23 @@ export class Connection {
     this.#client?.close();
   }
 
+  #toSelectError(database: string, reply: RespError): QuoinError {
+    const error = this.toError(reply);
+    // Quoin gives the prefix ERR only to a SELECT of a bucket that does not exist. For a number it has the code and words of Redis.
+    if (!this.#server.isQuoin || !reply.message.startsWith('ERR ') || error.code === 'UNKNOWN_BUCKET')
+      return error;
+    return new QuoinError('UNKNOWN_BUCKET', `no such bucket '${database}': ${error.message}`, {
+      cause: reply,
+    });
+  }
+
   #failOver(): void {
     this.close();
     this.#failures++;
   }
 
   async #connect(): Promise<RespClient> {
-    const { seeds, clusterId, unproven = [] } = this.#server;
+    const { clusterId, checkServer, unproven = [] } = this.#server;
     while (unproven.includes(this.#seed) && !(await isReachable(this.#seed))) this.#failures++;
     const seed = this.#seed;
     const client = await RespClient.connect({ ...seed, timeoutMs: this.#policy.timeoutMs });
@@ -200,21 +220,33 @@ export class Connection {
     this.connectCount++;
     // Quoin selects the bucket of a user who has only one, so the selected database is not known.
     this.#database = this.#server.isQuoin ? ANY_DATABASE : '0';
+    try {
+      await this.#logIn(client, seed);
+      if (checkServer !== undefined) await checkServer(client);
+      else if (clusterId !== undefined) await checkClusterId(client, this.address, clusterId);
+      if (this.#server.isQuoin) await pipeline(client, [['CLIENT', 'ERRORS', 'CODES']]);
+      return client;
+    } catch (error) {
+      client.close();
+      throw error;
+    }
+  }
+
+  async #logIn(client: RespClient, seed: Seed): Promise<void> {
+    const { seeds, clusterId, isQuoin } = this.#server;
+    if (isQuoin)
+      return await authenticateConnection(client, seed).catch((cause: unknown) => {
+        // Another cluster has other users, which must not keep the command from trying the next address.
+        const mayBeForeign = clusterId !== undefined && seed !== seeds[0];
+        if (mayBeForeign && cause instanceof QuoinError && cause.code === 'NOT_AUTHENTICATED')
+          throw new QuoinError('UNREACHABLE', `${this.address}: ${cause.message}`, { cause });
+        throw cause;
+      });
     const auth = authCommand(seed);
     const [reply] = await pipeline(client, auth === undefined ? [] : [auth]);
-    if (reply instanceof RespError) {
-      client.close();
-      const error = this.toError(reply);
-      if (isTransient(error)) throw error;
-      const rejection = toLoginError(this.address, reply);
-      // Another cluster has other users, which must not keep the command from trying the next address.
-      throw clusterId === undefined || seed === seeds[0]
-        ? rejection
-        : new QuoinError('UNREACHABLE', rejection.message);
-    }
-    if (clusterId !== undefined) await checkClusterId(client, this.address, clusterId);
-    if (this.#server.isQuoin) await pipeline(client, [['CLIENT', 'ERRORS', 'CODES']]);
-    return client;
+    if (!(reply instanceof RespError)) return;
+    const error = this.toError(reply);
+    throw isTransient(error) ? error : toLoginError(this.address, reply);
   }
 }
 

@@ -3,8 +3,8 @@
 import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { computeSlot } from '../../base/slots.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { FIRST_BUILT_IN_ID } from '../../keyspace/types.js';
 import { type RdbKey, readDumpValue } from '../rdb/values.js';
 import { ANY_DATABASE, asArray, type Connection, findInfoField } from './connection.js';

@@ -4,8 +4,8 @@
  * Invariant: a pipeline has the same result when it is sent again after any of its commands have run, so it is retried after a failover.
  */
 import { QuoinError } from '../../base/errors.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { RespError } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { encodeDump } from '../../types/dump/dump.js';
 import type { DumpedStream } from '../../types/dump/stream-dump.js';
 import { type DumpedValue, listNames } from '../../types/dump/value-codec.js';

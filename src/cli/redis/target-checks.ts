@@ -1,8 +1,8 @@
 /** Checks, before anything is deleted or written, that the target of an import or export will accept the keys and keep them. */
 import { randomUUID } from 'node:crypto';
 import { QuoinError } from '../../base/errors.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { RespError } from '../../client/transport/resp-reader.js';
-import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { formatByteCount } from '../backup/progress.js';
 import type { Connection } from './connection.js';
 import { quoteKey } from './key-reader.js';

@@ -1,17 +1,9 @@
-/** A call that `Caller` (`client/transport/call-dispatcher.ts`) sends to the cluster. */
+/** A call that `CallDispatcher` sends to the cluster. */
 import { QuoinError } from '../../base/errors.js';
-import type { NodeSelector } from '../discovery/node-selector.js';
 import type { Attempt } from '../transport/attempts.js';
 import { parseProblemResponse } from '../transport/http-errors.js';
 import { type HttpRequest, type HttpResponse, NoResponseError } from '../transport/http-exchange.js';
 import type { HttpTransport } from '../transport/http-transport.js';
-import type { RedisTransport } from '../transport/resp-transport.js';
-
-/** The HTTP and RESP transports. */
-export interface Transports {
-  readonly http: HttpTransport;
-  readonly redis: RedisTransport;
-}
 
 export abstract class ClientCall<Result> {
   abstract get isWrite(): boolean;
@@ -56,10 +48,8 @@ export abstract class ClientCall<Result> {
     return false;
   }
 
-  /** Returns the nodes that can serve the call. */
-  abstract selectNodes(transports: Transports): NodeSelector;
   /** Rejects with a `QuoinError` if the node returns an error, and with `NoResponseError` if it does not respond. */
-  abstract attempt(transports: Transports, attempt: Attempt): Promise<Result>;
+  abstract attempt(http: HttpTransport, attempt: Attempt): Promise<Result>;
 }
 
 /** A call to the HTTP API (`docs/reference/http.md`). */
@@ -68,12 +58,8 @@ export abstract class HttpApiCall<Result> extends ClientCall<Result> {
   /** Decodes the response, which is either a success or the 404 for a missing key. `url` is the node's address. */
   abstract decodeResponse(response: HttpResponse, url: string): Result;
 
-  override selectNodes({ http }: Transports): NodeSelector {
-    return http.nodes;
-  }
-
   async attempt(
-    { http }: Transports,
+    http: HttpTransport,
     { node, idleTimeoutMs, signal, requestId, onSilence }: Attempt,
   ): Promise<Result> {
     const request = this.request();

@@ -1,11 +1,12 @@
 /** Requests that join, renew or leave the wait queue of a lock (`docs/reference/http.md`). */
 import { QuoinError } from '../../base/errors.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
-import { HttpApiCall, type Transports, unexpectedResponse } from '../calls/call.js';
+import { HttpApiCall, unexpectedResponse } from '../calls/call.js';
 import { formatQuery, percentEncode } from '../calls/http-encoding.js';
 import type { Attempt } from '../transport/attempts.js';
 import { parseJsonObject } from '../transport/http-errors.js';
 import { type HttpRequest, type HttpResponse, NoResponseError } from '../transport/http-exchange.js';
+import type { HttpTransport } from '../transport/http-transport.js';
 import type { LockQueueRequest, LockTicket } from './lock-queue.js';
 import { ATTEMPTS_PER_LEASE } from './renewals.js';
 
@@ -91,10 +92,10 @@ export class LeaveLockQueueCall extends LockQueueCall<void> {
   }
 
   /** A node does not recognize a repeated release, and rejects it like that of a lost lock. */
-  override async attempt(transports: Transports, attempt: Attempt): Promise<void> {
+  override async attempt(http: HttpTransport, attempt: Attempt): Promise<void> {
     this.#possibleRemovals++;
     try {
-      await super.attempt(transports, attempt);
+      await super.attempt(http, attempt);
     } catch (error) {
       if (
         error instanceof NoResponseError

@@ -6,6 +6,7 @@
  * may have taken effect fails with OUTCOME_UNKNOWN, whatever the last node responded.
  */
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
+import { SOCKET_ADDRESS } from '../../base/network/socket-address.js';
 import type { NodeAddress } from '../discovery/node-selector.js';
 import type { HttpRequest } from './http-exchange.js';
 import type { WriteRequestId } from './write-sessions.js';
@@ -36,6 +37,11 @@ const ADMISSION_CODES: ReadonlySet<ErrorCode> = new Set([
 
 export function isNodeFault({ code }: QuoinError): boolean {
   return NODE_FAULT_CODES.has(code);
+}
+
+export function unrepeatable(cause: QuoinError, reason: string): QuoinError {
+  const text = `${cause.message}; it is not sent again: ${reason}`;
+  return new QuoinError('OUTCOME_UNKNOWN', text, { cause });
 }
 
 /** Parses the newer version that an OVERTAKEN error reports. */
@@ -112,6 +118,18 @@ export class Attempts {
       return new QuoinError('OUTCOME_UNKNOWN', text, { cause });
     if (reason.code !== 'TIMEOUT') return new QuoinError(reason.code, text, { cause });
     return new QuoinError(cause.code, text, { cause, remedy: cause.remedy });
+  }
+
+  /** Returns the final error if the socket of a shared directory will never be served again. A cluster has other nodes that may answer. */
+  findLostDirectory(node: NodeAddress): QuoinError | undefined {
+    if (!node.url.includes(SOCKET_ADDRESS)) return undefined;
+    const { last, ambiguousFailure } = this;
+    for (let cause: unknown = last; cause instanceof Error; cause = cause.cause)
+      if (cause instanceof QuoinError && cause.code === 'DIRECTORY_LOST')
+        return ambiguousFailure === undefined || ambiguousFailure === cause
+          ? cause
+          : unrepeatable(ambiguousFailure, cause.message);
+    return undefined;
   }
 
   get #mayRepeat(): boolean {

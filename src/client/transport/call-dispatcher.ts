@@ -11,7 +11,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { ClientCall, Transports } from '../calls/call.js';
+import type { ClientCall } from '../calls/call.js';
 import { CommitCall } from '../calls/commit-call.js';
 import { KeyCall, VALUE_TOO_LONG } from '../calls/key-call.js';
 import { ClusterChannelConnector } from '../channels/connector.js';
@@ -29,7 +29,6 @@ import type { Login } from './login.js';
 import type { PendingRespRequest } from './resp-client.js';
 import { parseErrorReply } from './resp-errors.js';
 import { RespError, type RespValue } from './resp-reader.js';
-import { RedisTransport, type RedisTransportOptions } from './resp-transport.js';
 import { RetryLoop } from './retries.js';
 import { runTraced, tracerProvider } from './tracing.js';
 import { type WriteRequestId, WriteSessions } from './write-sessions.js';
@@ -50,8 +49,6 @@ const DEFAULT_HTTP_INFLIGHT = 64;
 export interface CallDispatcherOptions {
   /** HTTP addresses, or those of the Redis protocol. */
   readonly nodes: readonly NodeAddress[];
-  /** The RESP addresses of nodes, for calls that are Redis commands. Undefined if there are no such calls. */
-  readonly redis?: Pick<RedisTransportOptions, 'addresses' | 'clusterId' | 'isBehindTunnel'>;
   readonly pinned?: HttpTransportOptions['pinned'];
   readonly login: Login;
   /** The timeout of a call, including all its attempts. */
@@ -210,7 +207,7 @@ class CallInFlight<Result> implements PendingRespRequest {
   }
 }
 
-export class CallDispatcher implements Transports {
+export class CallDispatcher {
   /** Undefined if the runtime has no TCP connections, or `connectsToLeaders` is false. */
   readonly links: LeaderLinks | undefined;
   /** Undefined if the runtime has no TCP connections, or `connectsToLeaders` is false. */
@@ -224,7 +221,6 @@ export class CallDispatcher implements Transports {
   readonly #maxInflight: number;
   readonly #sessions = new WriteSessions();
   readonly http: HttpTransport;
-  readonly redis: RedisTransport;
   readonly nodes: KnownNodes;
   /** The abort controllers of the calls in `tryNodes` and `sendInBackground`. */
   readonly #abortControllers = new Set<AbortController>();
@@ -238,7 +234,7 @@ export class CallDispatcher implements Transports {
   #isStarting = false;
 
   constructor(options: CallDispatcherOptions) {
-    const { nodes, redis, login, timeoutMs, maxInflight } = options;
+    const { nodes, login, timeoutMs, maxInflight } = options;
     this.#options = options;
     this.attemptTimeoutMs = options.attemptTimeoutMs ?? Math.min(DEFAULT_ATTEMPT_TIMEOUT_MS, timeoutMs);
     this.#maxInflight = maxInflight ?? MAX_INFLIGHT;
@@ -255,15 +251,6 @@ export class CallDispatcher implements Transports {
       maxInflight: maxInflight ?? DEFAULT_HTTP_INFLIGHT,
       searchMs: idleTimeoutMs,
       pinned: options.pinned,
-    });
-    const { addresses = [], clusterId, isBehindTunnel } = redis ?? {};
-    this.redis = new RedisTransport({
-      addresses,
-      clusterId,
-      isBehindTunnel,
-      login,
-      timeoutMs,
-      attemptTimeoutMs: idleTimeoutMs,
     });
     this.nodes = new KnownNodes(this.http, this.#sessions.versions, idleTimeoutMs);
     if (options.connectsToLeaders === false || builtinModule('node:net') === undefined) return;
@@ -310,7 +297,6 @@ export class CallDispatcher implements Transports {
       ending.abort(new QuoinError('CLOSED', 'the client was closed'));
     this.nodes.close();
     this.http.close();
-    this.redis.close();
   }
 
   /** Returns the idempotency key for a new write, or undefined if writes must not be sent twice. */
@@ -334,7 +320,7 @@ export class CallDispatcher implements Transports {
    */
   async sendInBackground<Result>(call: ClientCall<Result>, waitMs: number): Promise<Result> {
     if (this.isClosed) throw new QuoinError('CLOSED', 'the client is closed');
-    const nodes = call.selectNodes(this);
+    const { nodes } = this.http;
     // Pick a random node, so that clients spread over all nodes.
     const node = this.#backgroundNode ?? nodes.all[Math.floor(Math.random() * nodes.all.length)]!;
     this.#backgroundNode = node;
@@ -342,7 +328,12 @@ export class CallDispatcher implements Transports {
     this.#abortControllers.add(ending);
     try {
       const idleTimeoutMs = waitMs + this.attemptTimeoutMs;
-      return await call.attempt(this, { node, idleTimeoutMs, signal: ending.signal, requestId: undefined });
+      return await call.attempt(this.http, {
+        node,
+        idleTimeoutMs,
+        signal: ending.signal,
+        requestId: undefined,
+      });
     } catch (error) {
       if (this.isClosed) throw new QuoinError('CLOSED', 'the client was closed', { cause: error });
       this.#backgroundNode = nodes.next(new Set([node]), performance.now());
@@ -367,7 +358,7 @@ export class CallDispatcher implements Transports {
     this.#abortControllers.add(ending);
     try {
       return await new RetryLoop(call, attempts, {
-        transports: this,
+        http: this.http,
         idleTimeoutMs: call.usesFullTimeout
           ? this.#options.timeoutMs
           : (call.idleTimeoutMs ?? this.attemptTimeoutMs),

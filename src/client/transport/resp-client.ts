@@ -79,6 +79,9 @@ class CallbackRequest implements PendingRespRequest {
 
 export type RespArgument = string | Buffer;
 
+/** A command with its arguments. */
+export type CommandArgv = readonly RespArgument[];
+
 /** How often replies are checked for timeouts. There is one timer per connection instead of one per request. */
 const CHECKS_PER_TIMEOUT = 8;
 /** The same check ends calls at their own deadlines, which may be much nearer than the connection's timeout. */

@@ -13,14 +13,14 @@
  * where the retry is recognized.
  */
 import { asError, QuoinError } from '../../base/errors.js';
-import { SOCKET_ADDRESS } from '../../base/network/socket-address.js';
-import type { ClientCall, Transports } from '../calls/call.js';
+import type { ClientCall } from '../calls/call.js';
 import type { KnownNodes } from '../discovery/known-nodes.js';
 import type { NodeAddress, NodeSelector } from '../discovery/node-selector.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
-import { type Attempts, isNodeFault } from './attempts.js';
+import { type Attempts, isNodeFault, unrepeatable } from './attempts.js';
 import { parseJsonObject, parseProblemResponse } from './http-errors.js';
 import { type HttpResponse, NoResponseError, unreachable } from './http-exchange.js';
+import type { HttpTransport } from './http-transport.js';
 
 const INITIAL_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 500;
@@ -28,7 +28,7 @@ const MAX_BACKOFF_MS = 500;
 const MAX_SILENT_ATTEMPTS = 2;
 
 export interface RetryLoopOptions {
-  readonly transports: Transports;
+  readonly http: HttpTransport;
   /** How long to wait for one node to send anything. */
   readonly idleTimeoutMs: number;
   /** Aborts the call, with a `QuoinError` as its reason. */
@@ -56,7 +56,7 @@ export class RetryLoop<Result> {
     this.#call = call;
     this.#attempts = attempts;
     this.#options = options;
-    this.#nodes = call.selectNodes(options.transports);
+    this.#nodes = options.http.nodes;
   }
 
   /** Rejects with `QuoinError`. After a hedged call, the caller aborts the signal to end the other attempts. */
@@ -87,22 +87,12 @@ export class RetryLoop<Result> {
             const final = this.#failed(node, error);
             if (final !== undefined) throw final;
           }
-        this.#checkDirectory(node);
+        const loss = this.#attempts.findLostDirectory(node);
+        if (loss !== undefined) throw loss;
         if (this.#attempts.last?.code === 'OVERLOADED') await this.#pause();
       }
       if (signal.aborted) throw this.#givenUp(false);
     }
-  }
-
-  /** Throws if the socket of a shared directory will never be served again. A node of a cluster has others that may answer. */
-  #checkDirectory(node: NodeAddress): void {
-    if (!node.url.includes(SOCKET_ADDRESS)) return;
-    const { last, ambiguousFailure } = this.#attempts;
-    for (let cause: unknown = last; cause instanceof Error; cause = cause.cause)
-      if (cause instanceof QuoinError && cause.code === 'DIRECTORY_LOST')
-        throw ambiguousFailure === undefined || ambiguousFailure === cause
-          ? cause
-          : unrepeatable(ambiguousFailure, cause.message);
   }
 
   /** The first writes of a client begin before it knows the time. A write that may have been applied must stay as it is. */
@@ -145,8 +135,8 @@ export class RetryLoop<Result> {
   }
 
   async #attemptOn(node: NodeAddress, onSilence?: () => void): Promise<Result> {
-    const { transports, idleTimeoutMs, signal } = this.#options;
-    const result = await this.#call.attempt(transports, {
+    const { http, idleTimeoutMs, signal } = this.#options;
+    const result = await this.#call.attempt(http, {
       node,
       idleTimeoutMs,
       signal,
@@ -185,7 +175,10 @@ export class RetryLoop<Result> {
       return false;
     }
     const found = parseJsonObject(response.body);
-    if (found?.linearizable !== true && !(found?.recognizesRepeats === true && requestId?.hasVersion === true))
+    if (
+      found?.linearizable !== true &&
+      !(found?.recognizesRepeats === true && requestId?.hasVersion === true)
+    )
       throw unrepeatable(ambiguousFailure, `a repeat in bucket '${bucket}' would be one more write`);
     const time = response.headers['quoin-time'];
     if (requestId?.hasExpired(time === undefined ? undefined : Number(time)) === true)
@@ -195,10 +188,10 @@ export class RetryLoop<Result> {
 
   /** Returns a node's description of a bucket, or the error that prevented it. */
   async #describe(bucket: string, node: NodeAddress): Promise<HttpResponse | QuoinError> {
-    const { transports, idleTimeoutMs, signal } = this.#options;
+    const { http, idleTimeoutMs, signal } = this.#options;
     const request = { method: 'GET', path: `/v1/buckets/${bucket}`, headers: {}, body: undefined } as const;
     try {
-      const response = await transports.http.send(node, request, idleTimeoutMs, signal);
+      const response = await http.send(node, request, idleTimeoutMs, signal);
       if (response.status < 300) return response;
       const problem = parseProblemResponse(response, node.url);
       if (isNodeFault(problem)) this.#nodes.markFailed(node, performance.now());
@@ -222,9 +215,4 @@ export class RetryLoop<Result> {
     this.#pauseMs = Math.min(MAX_BACKOFF_MS, this.#pauseMs * 2);
     return abortableDelay(pauseMs, this.#options.signal);
   }
-}
-
-function unrepeatable(cause: QuoinError, reason: string): QuoinError {
-  const text = `${cause.message}; it is not sent again: ${reason}`;
-  return new QuoinError('OUTCOME_UNKNOWN', text, { cause });
 }

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import { RecordWriter } from '../../../src/cli/backup/record-writer.js';
 import { Commands } from '../../../src/cli/clients/resp-commands.js';
-import type { CommandArgv } from '../../../src/client/transport/resp-transport.js';
+import type { CommandArgv } from '../../../src/client/transport/resp-client.js';
 
 const NOWHERE = { host: '127.0.0.1', port: 1, username: '', password: '' };
 

@@ -10,7 +10,7 @@ test('a connection selects its database again after a refused SELECT', async () 
   await withConnections(60_000, async (connections) => {
     const connection = connections.open({ seeds, isQuoin: true });
     await connection.call('0', 'SET', 'a', '1');
-    await expect(connection.send('7', [])).rejects.toThrow('DB index is out of range');
+    await expect(connection.send('7', [])).rejects.toMatchObject({ code: 'UNKNOWN_BUCKET' });
     expect(await connection.call('0', 'EXISTS', 'a')).toBe(1);
   });
 });

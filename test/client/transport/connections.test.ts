@@ -3,15 +3,13 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
+import { Commands } from '../../../src/cli/clients/resp-commands.js';
 import type { ClusterView } from '../../../src/client/discovery/cluster-view.js';
 import type { KnownNodes } from '../../../src/client/discovery/known-nodes.js';
-import { toRedisAddress } from '../../../src/client/discovery/node-selector.js';
-import { NoResponseError } from '../../../src/client/transport/http-exchange.js';
 import { LeaderLinks } from '../../../src/client/transport/leader-links.js';
 import { ANONYMOUS_LOGIN, authenticateConnection } from '../../../src/client/transport/login.js';
 import { RespClient, type RespClientOptions } from '../../../src/client/transport/resp-client.js';
 import { RespReader } from '../../../src/client/transport/resp-reader.js';
-import { RedisTransport } from '../../../src/client/transport/resp-transport.js';
 import { RequestWriter } from '../../../src/client/transport/resp-writer.js';
 import { observe, pass, separateTimers, settle, useVirtualTime } from '../../support/fakes/virtual-time.js';
 
@@ -277,72 +275,66 @@ describe('the links to leaders', () => {
   });
 });
 
-describe('a Redis command', () => {
-  function openTransport(reply: Parameters<typeof serveNodes>[0]) {
-    const { streams, connect } = serveNodes(reply);
-    const address = { host: 'node', port: 1 };
-    const transport = new RedisTransport({
-      addresses: [address],
-      clusterId: 'ours',
-      login: ANONYMOUS_LOGIN,
-      timeoutMs: 60_000,
-      attemptTimeoutMs: 60_000,
-    });
-    onTestFinished(() => transport.close());
-    const attempt = {
-      node: toRedisAddress(address),
-      idleTimeoutMs: 60_000,
-      signal: new AbortController().signal,
-      requestId: undefined,
-    };
-    const send = (bucket?: string) =>
-      transport
-        .send(['SET'], bucket, attempt)
-        .catch((error: unknown) =>
-          error instanceof NoResponseError ? { mayHaveArrived: error.mayHaveArrived } : error,
-        );
+describe('a raw command of a tool', () => {
+  function openCommands(reply: Parameters<typeof serveNodes>[0], ports = [1]) {
+    const { streams } = serveNodes(reply);
+    const [first, ...others] = ports.map((port) => ({ ...ANONYMOUS_LOGIN, host: 'node', port }));
+    const commands = new Commands({ seeds: [first!, ...others], clusterId: 'ours', timeoutMs: 60_000 });
+    onTestFinished(() => commands.close());
     const listWrites = () =>
-      streams.map(({ commands }) => commands.filter((command) => command.startsWith('SE')));
-    return { streams, connect, transport, attempt, send, listWrites };
+      streams.map((stream) => stream.commands.filter((command) => command.startsWith('SE')));
+    return { streams, commands, listWrites };
   }
 
   test('runs on a connection that has selected its own bucket', async () => {
-    const { send, listWrites } = openTransport((command) => (command === 'SET' ? OK : undefined));
-    for (const bucket of ['one', 'other', 'one']) await send(bucket);
+    const { commands, listWrites } = openCommands((command) => (command === 'SET' ? OK : undefined));
+    for (const bucket of ['one', 'other', 'one']) await commands.in(bucket).write('SET');
     expect(listWrites()).toEqual([
       ['SELECT one', 'SET', 'SET'],
       ['SELECT other', 'SET'],
     ]);
   });
 
-  test('is not sent if its bucket does not exist', async () => {
-    const { send, listWrites } = openTransport((command) =>
+  test.each(['gone', ''])("is not sent if its bucket '%s' does not exist", async (bucket) => {
+    const { commands, listWrites } = openCommands((command) =>
       command.startsWith('SELECT') ? '-ERR no bucket\r\n' : undefined,
     );
-    expect([await send('gone'), listWrites()]).toMatchObject([{ code: 'UNKNOWN_BUCKET' }, [['SELECT gone']]]);
+    await expect(commands.in(bucket).write('SET')).rejects.toMatchObject({ code: 'UNKNOWN_BUCKET' });
+    expect(listWrites().flat()).not.toContain('SET');
   });
 
   test('does not follow a redirect to another cluster', async () => {
-    const { send, listWrites } = openTransport((command, port) => {
-      if (command === 'SET') return '-MOVED 1 node:2\r\n';
-      return port === 2 ? OTHER_CLUSTER : undefined;
-    });
-    expect([await send(), listWrites()]).toEqual([{ mayHaveArrived: false }, [['SET'], []]]);
+    const { commands, listWrites } = openCommands(
+      (command, port) => {
+        if (command === 'SET') return port === 1 ? '-MOVED 1 node:2\r\n' : OK;
+        return port === 2 ? OTHER_CLUSTER : undefined;
+      },
+      [1, 3],
+    );
+    expect([await commands.write('SET'), listWrites()]).toEqual(['OK', [['SET'], [], ['SET']]]);
   });
 
-  test('is known to be unsent if its connection was closed before, and the next one reconnects', async () => {
-    const { send, streams } = openTransport((command) => (command === 'SET' ? OK : undefined));
-    await send();
+  test('is known to be unsent if its connection was closed before, and goes to the next node', async () => {
+    const { commands, streams, listWrites } = openCommands(
+      (command) => (command === 'SET' ? OK : undefined),
+      [1, 2],
+    );
+    await commands.write('SET');
     streams[0]!.socket.destroy();
     await settle();
-    expect([await send(), await send()]).toEqual([{ mayHaveArrived: false }, 'OK']);
+    expect([await commands.write('SET'), listWrites()]).toEqual(['OK', [['SET'], ['SET']]]);
   });
 
-  test('gives up a silent node after the timeout of its attempt', async () => {
-    const { transport, attempt } = openTransport(() => undefined);
-    await expect(transport.send(['GET'], undefined, { ...attempt, idleTimeoutMs: 1 })).rejects.toBeInstanceOf(
-      NoResponseError,
+  test('that reads gives up a silent node after the timeout of its attempt', async () => {
+    const { commands } = openCommands(
+      (command, port) => (command === 'GET' && port === 2 ? OK : undefined),
+      [1, 2],
     );
+    const read = observe(commands.read('GET'));
+    await pass(3999);
+    expect(read.outcome).toBe('pending');
+    await pass(1);
+    await expect.poll(() => read.outcome).toBe('OK');
   });
 
   test('in a batch follows its own redirect, and its error fails the batch', async () => {
@@ -352,11 +344,9 @@ describe('a Redis command', () => {
       'SET b2': OK,
       'SET c1': '-OOM full\r\n',
     };
-    const { transport, attempt, listWrites } = openTransport((command, port) => replies[command + port]);
+    const { commands, listWrites } = openCommands((command, port) => replies[command + port]);
     const batch = ['a', 'b', 'c'].map((key) => ['SET', key]);
-    await expect(transport.sendAll(batch, undefined, attempt)).rejects.toMatchObject({
-      code: 'OUT_OF_MEMORY',
-    });
+    await expect(commands.writeIdempotent(batch)).rejects.toMatchObject({ code: 'OUT_OF_MEMORY' });
     expect(listWrites()[1]).toEqual(['SET b']);
   });
 });

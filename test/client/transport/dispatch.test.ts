@@ -160,8 +160,8 @@ test('closing a client ends its calls over HTTP, and it sends no more', async ()
 
 test('closing a client fails a call that is backing off with CLOSED, and ends its locks and connections', async () => {
   const { bucket, dispatcher } = openScriptedCluster({ script: () => toProblem('NO_LEADER') });
-  const { links, nodes, http, redis } = dispatcher;
-  const closes = [links!, nodes, http, redis].map((part: { close(): void }) => vi.spyOn(part, 'close'));
+  const { links, nodes, http } = dispatcher;
+  const closes = [links!, nodes, http].map((part: { close(): void }) => vi.spyOn(part, 'close'));
   const write = observe(bucket.set('k', 'v'));
   await settle();
   dispatcher.close();
