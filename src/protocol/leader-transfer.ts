@@ -29,6 +29,12 @@ export interface LeaderTransfer {
   readonly atMs: number;
 }
 
+/**
+ * A change of the leader that no transfer explains has this reason. It takes the form of a transfer, whose time is by the clock of
+ * the new leader.
+ */
+export const ELECTION_REASON = 'election';
+
 export function findLatestTransfer(transfers: readonly LeaderTransfer[]): LeaderTransfer | undefined {
   return transfers.toSorted((a, b) => a.atMs - b.atMs).at(-1);
 }

@@ -2,6 +2,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { listBucketAvailability } from '../../src/api/status/availability.js';
+import { describeLastLeaderChange } from '../../src/api/status/phrases.js';
 import { buildClusterStatus, type ClusterStatus, type NodeStatus } from '../../src/api/status/summary.js';
 import { computeVerdict } from '../../src/api/status/verdict.js';
 import { ClusterClient } from '../../src/cli/clients/cluster-client.js';
@@ -113,6 +114,29 @@ function withoutMencius(status: ClusterStatus, id: number): ClusterStatus {
     }),
   };
 }
+
+test('the last leader change is the later of transfer and election, unless another node leads by now', () => {
+  const { groups } = statusOf(3, []);
+  const lastTransfer = { group: 1, log: 1, term: 1, from: 'n2', to: 'n1', reason: 'disk-full', atMs: 0 };
+  const lastElection = {
+    ...lastTransfer,
+    group: 2,
+    log: 2,
+    from: 'n3',
+    to: 'n2',
+    reason: 'election',
+    atMs: 5000,
+  };
+  expect(describeLastLeaderChange({ groups, lastTransfer }, 9000)).toBe(
+    'group 1 from n2 to n1, 9 s ago, because n2 had a full disk',
+  );
+  expect(describeLastLeaderChange({ groups, lastTransfer, lastElection }, 9000)).toBe(
+    'group 2 from n3 to n2, 4 s ago, because n3 had stopped or could not be reached',
+  );
+  expect(
+    describeLastLeaderChange({ groups, lastTransfer: { ...lastTransfer, to: 'n3' } }, 9000),
+  ).toBeUndefined();
+});
 
 test('a cluster is healthy when all its nodes serve', () => {
   expect(computeVerdict(statusOf(3, []))).toEqual({

@@ -81,6 +81,16 @@ const REPLICATION = enumSchema(REPLICATIONS.map(({ name }) => name));
 export const OWNED_SLOTS = { first: SLOT, last: SLOT, group: COUNT_SCHEMA };
 const ADDRESSES = { id: STRING_SCHEMA, resp: STRING_SCHEMA, http: STRING_SCHEMA, grpc: STRING_SCHEMA };
 
+const LEADER_CHANGE = objectSchema({
+  group: COUNT_SCHEMA,
+  log: COUNT_SCHEMA,
+  term: COUNT_SCHEMA,
+  from: STRING_SCHEMA,
+  to: STRING_SCHEMA,
+  reason: STRING_SCHEMA,
+  atMs: { type: 'number' },
+});
+
 export const SCHEMAS: Readonly<Record<string, Schema>> = {
   Problem: {
     description: 'The body of every error response (RFC 9457).',
@@ -264,15 +274,8 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
         'isCovered?': BOOLEAN_SCHEMA,
       }),
     ),
-    'lastTransfer?': objectSchema({
-      group: COUNT_SCHEMA,
-      log: COUNT_SCHEMA,
-      term: COUNT_SCHEMA,
-      from: STRING_SCHEMA,
-      to: STRING_SCHEMA,
-      reason: STRING_SCHEMA,
-      atMs: { type: 'number' },
-    }),
+    'lastTransfer?': LEADER_CHANGE,
+    'lastElection?': LEADER_CHANGE,
     waitsFor: arraySchema(STRING_SCHEMA),
     filling: BOOLEAN_SCHEMA,
     nodes: arraySchema(schemaRef('Node')),

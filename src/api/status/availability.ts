@@ -14,9 +14,14 @@ import { type ClusterStatus, type GroupSummary, isActive, type NodeStatus } from
 /** The share of groups in which an operation works. */
 type Extent = 'everywhere' | 'in part' | 'nowhere';
 
-/** `available`: all reads and writes work. */
+/** `available`: all reads and writes work. `partly restored`: so do those of plain keys, but a restore has not finished. */
 export type Availability =
-  'available' | 'available for some keys only' | 'read-only' | 'write-only' | 'unavailable';
+  | 'available'
+  | 'available for some keys only'
+  | 'read-only'
+  | 'write-only'
+  | 'unavailable'
+  | 'partly restored';
 
 export interface BucketAvailability {
   readonly name: string;

@@ -140,6 +140,8 @@ export interface ClusterStatus {
   readonly groups: readonly GroupSummary[];
   /** The latest transfer of leadership that a running node knows of. */
   readonly lastTransfer?: LeaderTransfer | undefined;
+  /** The latest election in which a running node has replaced a leader that did not hand over. Nodes of 0.9 report none. */
+  readonly lastElection?: LeaderTransfer | undefined;
   /** The nodes in the order of the ring. Absent in clusters whose map is decided by group 0 or a file. */
   readonly ring?: readonly RingNodeStatus[];
   /** Slots that are moving from one group to another, or will be. */
@@ -396,6 +398,7 @@ export function buildClusterStatus(first: JsonObject, views: readonly JsonObject
     }),
     groups,
     lastTransfer: findLatestTransfer(views.flatMap((view) => parseLeaderTransfer(view.lastTransfer) ?? [])),
+    lastElection: findLatestTransfer(views.flatMap((view) => parseLeaderTransfer(view.lastElection) ?? [])),
     ...(first.ring === undefined
       ? {}
       : { ring: asList(first.ring).map((node) => ringNode(asObject(node), views)) }),

@@ -53,13 +53,21 @@ function describeAwaitedNodes(nodes: readonly NodeStatus[]): string[] {
   ];
 }
 
-/** A node that has the mark of such a restore warns of it. A running restore looks like an interrupted one. */
-function listUnfinishedRestores({ nodes, buckets }: ClusterStatus): Trouble[] {
+/**
+ * Returns the trouble of each bucket into which a restore has not finished. A running restore looks like an interrupted one. A node
+ * that has the mark of such a restore warns of it, and names the remedies that its release has.
+ */
+function findUnfinishedRestores({ nodes, buckets }: ClusterStatus): ReadonlyMap<string, Trouble> {
   const warnings = nodes.flatMap((node) => node.warnings ?? []);
-  return buckets
-    .map(({ name }) => String(name))
-    .filter((name) => warnings.some((warning) => warning.startsWith(formatUnfinishedRestore(name))))
-    .map((name) => ({ text: `the restore into ${name} has not finished` }));
+  const troubles = new Map<string, Trouble>();
+  for (const name of buckets.map((bucket) => String(bucket.name))) {
+    const start = formatUnfinishedRestore(name);
+    const remedy = warnings.find((warning) => warning.startsWith(start))?.slice(start.length);
+    if (remedy === undefined) continue;
+    const advice = `Wait for it if it still runs${remedy.replace(/'(quoin [^']+)'/g, '`$1`')}.`;
+    troubles.set(name, { text: `the restore into ${name} has not finished`, advice });
+  }
+  return troubles;
 }
 
 export function computeVerdict(status: ClusterStatus): Verdict {
@@ -82,7 +90,7 @@ export function computeVerdict(status: ClusterStatus): Verdict {
           `${count} of ${needed.length} groups ${count === 1 ? 'has' : 'have'} no leader for ${replication} buckets`,
         ];
   });
-  const restores = listUnfinishedRestores(status);
+  const restores = findUnfinishedRestores(status);
   const troubles: readonly Trouble[] = [
     ...nodes.flatMap(({ id, waitReason }) =>
       waitReason === undefined
@@ -154,9 +162,14 @@ export function computeVerdict(status: ClusterStatus): Verdict {
       NEEDS_MAJORITY,
     ),
     ...withoutAdvice([...describeLostRecords(nodes), ...describeAwaitedNodes(nodes)]),
-    ...restores,
+    ...restores.values(),
   ];
-  const buckets = listBucketAvailability(status);
+  const buckets = listBucketAvailability(status).map(
+    ({ name, ability }): BucketAvailability => ({
+      name,
+      ability: ability === 'available' && restores.has(name) ? 'partly restored' : ability,
+    }),
+  );
   const changes = listPendingChanges(status);
   const found = { troubles, changes, buckets };
   if (status.epoch === null)
@@ -164,9 +177,7 @@ export function computeVerdict(status: ClusterStatus): Verdict {
   const inProgress = changes.length === 0 ? '' : `; in progress: ${changes.join('; ')}`;
   const isAvailable = buckets.every(({ ability }) => ability === 'available');
   if (troubles.length > 0 || !isAvailable) {
-    const texts = troubles.map(({ text }) => text);
-    // Beside a restore, it would be wrong to say that all buckets can be written.
-    if (restores.length === 0 || !isAvailable) texts.push(describeAvailability(buckets));
+    const texts = [...troubles.map(({ text }) => text), describeAvailability(buckets)];
     return { healthy: false, text: `not healthy: ${texts.join('; ')}${inProgress}`, ...found };
   }
   const serving = nodes.length === 1 ? 'the node serves' : `all ${nodes.length} nodes serve`;

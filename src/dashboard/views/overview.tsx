@@ -5,7 +5,7 @@ import { describeAvailability } from '../../api/status/availability.js';
 import { formatBytes, formatCount, formatMs, plural } from '../../api/status/figures.js';
 import { type GroupMember, listMembers } from '../../api/status/member-states.js';
 import type { Overview } from '../../api/status/overview.js';
-import { describeLastTransfer } from '../../api/status/phrases.js';
+import { describeLastLeaderChange } from '../../api/status/phrases.js';
 import { describeMoving } from '../../api/status/progress.js';
 import { countStepsBeforeStart } from '../../api/status/rate-series.js';
 import { overview, rates, ratesError } from '../cluster.js';
@@ -151,8 +151,9 @@ function Member({ id, state }: GroupMember) {
   );
 }
 
-function Groups({ groups, nodes, lastTransfer }: Overview) {
-  const transfer = describeLastTransfer({ groups, lastTransfer }, Date.now());
+function Groups(status: Overview) {
+  const { groups, nodes } = status;
+  const leaderChange = describeLastLeaderChange(status, Date.now());
   const chosen = useSignal<number | undefined>(undefined);
   const choose = (group: number | undefined): void => {
     chosen.value = group;
@@ -214,7 +215,7 @@ function Groups({ groups, nodes, lastTransfer }: Overview) {
           </table>
         </div>
       </div>
-      {transfer !== undefined && <p class="muted">Last leader transfer: {transfer}</p>}
+      {leaderChange !== undefined && <p class="muted">Last leader change: {leaderChange}.</p>}
     </section>
   );
 }
@@ -252,7 +253,9 @@ function Changes({ verdict, moves, backups }: Overview) {
 export function OverviewView() {
   const { value } = overview;
   if (value === undefined) return null;
-  const orderedBuckets = value.buckets.filter(isOrdered).map(({ name }) => name);
+  const orderedBuckets = value.buckets
+    .filter(isOrdered)
+    .map(({ name }) => name);
   // The ring of a directory would always show the same: one node leads the only group.
   const isSingle = value.nodes.length === 1 && value.groups.filter(({ slots }) => slots > 0).length === 1;
   return (

@@ -197,6 +197,7 @@ export class LogGroups implements ReplicationRuntime {
     this.routes.get(group)?.noteAcceptance(this.data(group)?.acceptsAlways === true);
     this.host.noteActivity();
     this.host.leaders.note(logNumber, leader, term);
+    this.host.leaders.transfers.noteLeader(logNumber, leader, term, this.host.env.clock.wallMs());
   }
 
   /** Returns this node's replica of a group, if the node is a member of the group. */

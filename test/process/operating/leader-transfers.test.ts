@@ -29,7 +29,9 @@ test('the log, the metrics and the status name the reasons, also after the forme
     expect(await count('shutdown')).toBe(lines.length);
     const status = new QuoinProcess(['cluster', 'status', '--url', `redis://${fleet.node('n1').resp}`]);
     await status.end();
-    expect(status.stdout).toMatch(/^last leader transfer: group \d from n2 to n[13] \(shutdown\), .* ago$/m);
+    expect(status.stdout).toMatch(
+      /^last leader change: group \d from n2 to n[13], .* ago, because n2 was shut down$/m,
+    );
 
     const before = await count('preferred');
     fleet.startNode('n2');

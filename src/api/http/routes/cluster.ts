@@ -217,6 +217,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),
     hasAuthority: gateway.security?.hasAuthority ?? null,
     lastTransfer: node.status.transfers.last,
+    lastElection: node.status.transfers.lastElection,
     lostRecords: node.status.counters().lostParts,
     waitsFor: node.status.eventual.statistics()?.waitsFor ?? [],
     filling: node.status.eventual.statistics()?.filling ?? false,

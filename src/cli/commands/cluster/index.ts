@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { getNodeState } from '../../../api/status/node-state.js';
-import { describeLastTransfer } from '../../../api/status/phrases.js';
+import { describeLastLeaderChange } from '../../../api/status/phrases.js';
 import type { ClusterStatus, GroupSummary, RingNodeStatus } from '../../../api/status/summary.js';
 import { computeVerdict } from '../../../api/status/verdict.js';
 import { listNodeWarnings } from '../../../api/status/warnings.js';
@@ -108,14 +108,14 @@ function formatStatus(status: ClusterStatus): string {
     ]),
   );
   const groups = status.ring === undefined ? groupTable(status.groups) : ringTable(status.ring);
-  const transfer = describeLastTransfer(status, Date.now());
+  const leaderChange = describeLastLeaderChange(status, Date.now());
   const nodeWarnings = listNodeWarnings(status).map(({ node, text }) => `${node}: ${text}`);
   const warnings = [...nodeWarnings, ...listAdvice(status)].map(visibleLine).join('\n');
   return [
     `cluster ${dash(status.name)}, epoch ${dash(status.epoch)}, level ${dash(status.level ?? null)}`,
     nodes,
     groups,
-    transfer === undefined ? '' : visibleLine(`last leader transfer: ${transfer}`),
+    leaderChange === undefined ? '' : visibleLine(`last leader change: ${leaderChange}`),
     warnings,
   ]
     .filter((part) => part !== '')

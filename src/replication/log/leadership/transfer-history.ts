@@ -1,11 +1,13 @@
 /**
  * Logs why this node stops leading, counts its transfers of leadership, and keeps the last one that it knows for each log.
+ * It also keeps the last election of each group in which this node has replaced another leader.
  *
  * Invariant: at most one node counts a transfer. That is the former leader, unless it shuts down: no scrape would see its counter then,
  * so its successor counts instead.
  */
 import type { Logger } from '../../../base/logger.js';
 import {
+  ELECTION_REASON,
   findLatestTransfer,
   type LeaderTransfer,
   TRANSFER_REASONS,
@@ -25,6 +27,9 @@ export class TransferHistory {
   /** Called for each transfer from this node. */
   onTransfer: ((transfer: LeaderTransfer) => void) | undefined;
   readonly #latest = new Map<number, LeaderTransfer>();
+  readonly #elections = new Map<number, LeaderTransfer>();
+  /** The last leader that this node has seen in each group, also while the group has none. */
+  readonly #leaders = new Map<number, { readonly leader: NodeId; readonly term: number }>();
   readonly #self: NodeId;
   readonly #logger: Logger;
 
@@ -35,6 +40,25 @@ export class TransferHistory {
 
   get last(): LeaderTransfer | undefined {
     return findLatestTransfer([...this.#latest.values()]);
+  }
+
+  /** The former leader may report its transfer after this node has won, so the two are matched only here. */
+  get lastElection(): LeaderTransfer | undefined {
+    const isTransferred = ({ log, term, to }: LeaderTransfer): boolean => {
+      const transfer = this.#latest.get(log);
+      return transfer?.to === to && transfer.term >= term;
+    };
+    return findLatestTransfer([...this.#elections.values()].filter((one) => !isTransferred(one)));
+  }
+
+  /** Records the leader that this node's replica follows. Only a group's first log counts, whose leader the status shows. */
+  noteLeader(log: number, leader: NodeId | undefined, term: number, atMs: number): void {
+    if (leader === undefined || toGroupId(log) !== log) return;
+    const former = this.#leaders.get(log);
+    this.#leaders.set(log, { leader, term });
+    if (leader !== this.#self || former === undefined || former.leader === leader) return;
+    const change = { term: former.term, from: former.leader, to: leader, reason: ELECTION_REASON, atMs };
+    this.#elections.set(log, { group: log, log, ...change });
   }
 
   /** Records the end of a term in which this node has led. */

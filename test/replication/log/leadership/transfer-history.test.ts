@@ -23,6 +23,20 @@ test.each([
   },
 );
 
+test('a won election is reported unless the former leader has handed over, even if it says so late', () => {
+  const history = new TransferHistory('n2', SILENT_LOGGER);
+  const transfer = { group: 1, log: 1, from: 'n1', to: 'n2', reason: 'preferred' };
+  history.noteLeader(1, 'n1', 3, 0);
+  history.noteLeader(1, 'n2', 4, 10);
+  history.add({ ...transfer, term: 3, atMs: 9 });
+  expect(history.lastElection).toBeUndefined();
+  history.noteLeader(1, 'n1', 5, 20);
+  history.noteLeader(1, undefined, 6, 30);
+  history.noteLeader(1, 'n2', 6, 40);
+  history.noteLeader(1, 'n2', 7, 50);
+  expect(history.lastElection).toEqual({ ...transfer, reason: 'election', term: 5, atMs: 40 });
+});
+
 test('a lost quorum is logged, and the last transfer stays the latest one of any log', () => {
   const info = vi.fn();
   const history = new TransferHistory('n1', { ...SILENT_LOGGER, info });
