@@ -252,6 +252,11 @@ export class Rights {
     return this.#sets.some((set) => set.hasBucket(bucket) && set.hasKey(key, READS));
   }
 
+  /** Returns whether the user has read access to any key of this bucket, whatever its commands are. */
+  mayReadSomeKeys(bucket: string): boolean {
+    return this.#sets.some((set) => set.hasBucket(bucket) && set.readPatterns.length > 0);
+  }
+
   /** Returns the keys of a bucket that `mayRead` allows, or undefined if it allows all. */
   findVisibleKeys(bucket: string): VisibleKeys | undefined {
     if (this.#isForAllData) return undefined;

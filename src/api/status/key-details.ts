@@ -1,4 +1,4 @@
-/** The JSON in which a node describes keys, collections, buckets and slow commands to the dashboard. */
+/** The JSON in which a node describes keys, collections, rights, buckets and slow commands to the dashboard. */
 
 /** Text where the bytes are UTF-8. */
 export type JsonBytes = string | { readonly base64: string };
@@ -34,6 +34,18 @@ export interface ElementPageJson {
   readonly elements: readonly ElementJson[];
   readonly cursor: string | null;
   readonly version: string;
+}
+
+export interface CallerRights {
+  readonly user: string;
+  /** Whether the cluster defines users, so that a login makes a difference. */
+  readonly hasUsers: boolean;
+  /** Changes with the user and with its rules. */
+  readonly digest: string;
+  /** The buckets in which the user may read some keys. */
+  readonly readableBuckets: readonly string[];
+  /** The commands of the request that the user may not run on its key. */
+  readonly denied: readonly string[];
 }
 
 /** A figure is absent when the user may not see it, or the cluster does not report it in time. */

@@ -1,7 +1,7 @@
 /** The routes through which the dashboard shows and changes data: details of keys, pages of elements, the console, and the slow log. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import type { ServedNode } from '../../../src/api/serve.js';
-import type { ElementPageJson, SlowCommands } from '../../../src/api/status/key-details.js';
+import type { CallerRights, ElementPageJson, SlowCommands } from '../../../src/api/status/key-details.js';
 import { startSingleNode } from '../../support/processes/single-node.js';
 import { expectProblem } from './http-fixture.js';
 
@@ -129,6 +129,28 @@ test('pages of other sites can use neither the console nor the editor', async ()
   expect(await run(['EXISTS', 'k'])).toEqual(['(integer) 0']);
 });
 
+test('users learn their rights, whose digest changes with their rules', async () => {
+  const read = async (key: string): Promise<CallerRights> =>
+    (await (
+      await get(`/v1/rights?bucket=default&key=${key}&command=get&command=set`)
+    ).json()) as CallerRights;
+  await logInWith('+@read', '~app:*', 'bucket:default');
+  const before = await read('app:1');
+  expect(before).toMatchObject({
+    user: 'app',
+    hasUsers: true,
+    readableBuckets: ['default'],
+    denied: ['set'],
+  });
+  expect(await read('secret')).toEqual({ ...before, denied: ['get', 'set'] });
+  await expectProblem(await get('/v1/rights?command=get'), 400, 'WRONG_ARGUMENTS');
+  await expectProblem(await get('/v1/rights?bucket=default&key=k&command=fly'), 400, 'WRONG_ARGUMENTS');
+  headers = {};
+  await logInWith('+@all', '%W~*');
+  const after = await read('app:1');
+  expect([after.readableBuckets, after.digest === before.digest]).toEqual([[], false]);
+});
+
 test('keys are described as far as the user may read them', async () => {
   await run(['SET', 'app:s', 'hello', 'EX', 100], ['ZADD', 'app:z', 1, 'a', 2, 'b'], ['SET', 'secret', 1]);
   await logInWith('+@read', '-zcard', '~app:*');
@@ -197,6 +219,23 @@ describe('the elements of a collection', () => {
     );
     expect((await change(version, ['LSET', 'k', 1, 'x'], ['LREM', 'k', 1, 'x'])).status).toBe(204);
     expect(await run(['LRANGE', 'k', 0, -1])).toEqual(['1) "c"']);
+  });
+
+  test('keep the TTL of a field with the right to HSET, which allows no other use of HSETEX', async () => {
+    await run(['HSETEX', 'app:h', 'EX', 100, 'FIELDS', 1, 'f', 'old']);
+    await logInWith('+@read', '+hset', '~app:*');
+    const change = async (key: string, ...options: string[]): Promise<number> => {
+      const { version } = await readPage('key=app:h&type=hash');
+      const command = ['HSETEX', key, ...options, 'FIELDS', 1, 'f', 'new'];
+      return (await post(`/v1/elements/default?version=${version}`, [command])).status;
+    };
+    expect(await change('app:h', 'FXX', 'EX', '1')).toBe(403);
+    expect(await change('secret', 'FXX', 'KEEPTTL')).toBe(403);
+    expect(await change('app:h', 'FXX', 'KEEPTTL')).toBe(204);
+    expect(await run(['HGET', 'app:h', 'f'], ['HTTL', 'app:h', 'FIELDS', 1, 'f'])).toEqual([
+      '"new"',
+      expect.stringMatching(/\(integer\) \d+$/),
+    ]);
   });
 
   test('need the right to each command', async () => {

@@ -30,6 +30,7 @@ export const KNOWN_ROUTES: Readonly<Record<string, KnownRoute>> = {
   getCoordinator: ['filtered'],
   getMetrics: ['filtered'],
   getMoveProgress: ['filtered'],
+  getRights: ['filtered', `${KEY}&bucket=default&command=get`],
   getSlots: ['filtered'],
   getSlowLog: ['filtered'],
   listBigKeys: ['filtered'],

@@ -1,6 +1,6 @@
 /**
  * The elements of a collection for the dashboard. Unlike the reply of `POST /v1/commands/{bucket}`, a page has a bounded size,
- * because long values are truncated. Its version lets a client change a list by index without hitting another element.
+ * because long values are truncated. Its version lets a client change an element only if it is still the one that it has read.
  */
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -11,6 +11,7 @@ import { EACH_OPERATION } from '../../auth/requirements.js';
 import {
   authorizeCollectionCall,
   type CollectionCall,
+  parseCollectionCall,
   toPlainReply,
 } from '../../operations/collection-call.js';
 import { commitSteps } from '../../operations/commit.js';
@@ -32,7 +33,7 @@ import {
 } from '../../operations/gateway.js';
 import { truncateBytes } from '../../quoted-bytes.js';
 import type { ElementJson, ElementPageJson, Preview } from '../../status/key-details.js';
-import { getCaller } from '../guard.js';
+import { getCaller, isAllowed } from '../guard.js';
 import { bytesToJson } from '../json.js';
 import { type HttpRoute, jsonResponse, type RouteContext } from '../route.js';
 import {
@@ -74,6 +75,23 @@ function checkCommand(
 ): CollectionCall {
   const target = { bucket, fencingToken: undefined, limits: gateway };
   return authorizeCollectionCall(gateway.access, getCaller(request), argv, target);
+}
+
+/** These arguments follow the key of an HSETEX that replaces one field and keeps its TTL. */
+const FIELD_UPDATE = ['FXX', 'KEEPTTL', 'FIELDS', '1'].map((word) => Buffer.from(word));
+
+/** Like `checkCommand`. The right to HSET also allows a field update that keeps the TTL, because that changes less than HSET does. */
+function checkChange(call: RouteContext, bucket: BucketDescription, argv: readonly Buffer[]): CollectionCall {
+  const { gateway, request } = call;
+  const command = parseCollectionCall(argv, { bucket, fencingToken: undefined, limits: gateway });
+  const { definition, args, key } = command;
+  const isFieldUpdate =
+    definition.name === 'hsetex' &&
+    FIELD_UPDATE.every((word, index) => args[index + 1]?.equals(word) === true);
+  if (!isFieldUpdate || isAllowed(request, 'hsetex', bucket.name, key))
+    return checkCommand(call, bucket, argv);
+  checkRights(gateway.access, getCaller(request), { right: 'hset', bucket: bucket.name, key });
+  return command;
 }
 
 /** Returns how many elements of average size fit into a page, so that the node does not read a hundred values of 100 MB at once. */
@@ -170,7 +188,7 @@ export const changeElements: HttpRoute = {
     const version = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
     if (!Number.isSafeInteger(version))
       throw new QuoinError('WRONG_ARGUMENTS', 'version must come from a page of elements');
-    const commands = parseCommands(body).map((argv) => checkCommand(call, bucket, argv));
+    const commands = parseCommands(body).map((argv) => checkChange(call, bucket, argv));
     const key = commands[0]?.key;
     const isOnKey = ({ definition, key: other }: CollectionCall): boolean =>
       definition.getKeyShape === undefined && definition.lastKey === 1 && key?.equals(other) === true;

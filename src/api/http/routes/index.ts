@@ -34,6 +34,7 @@ import { leaveLock, takeLock } from './locks.js';
 import { runOperations } from './operations.js';
 import { changePrimary, listPrimaries } from './primaries.js';
 import { getMoveProgress, pauseMoves, rebalance, resumeMoves } from './rebalance.js';
+import { getRights } from './rights.js';
 import { doubleShards, listShards } from './shards.js';
 import { getDefault, putDefault, waitUntilClean } from './simple.js';
 import { getSlots, moveSlots } from './slots.js';
@@ -116,6 +117,7 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   getCompaction,
   startCompaction,
   getDashboard,
+  getRights,
   getHealth,
   getReadiness,
   getMetrics,
