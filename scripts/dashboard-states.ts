@@ -75,6 +75,7 @@ async function answer(route: Route, picture: Picture): Promise<void> {
   else if (picture.status !== undefined)
     await route.fulfill({ status: picture.status, json: { detail: 'the node is starting' } });
   else if (pathname === '/v1/cluster/status') await json(exampleOverview(options));
+  else if (pathname === '/v1/rights') await route.fulfill({ status: 404 });
   else if (pathname === '/v1/cluster/rates') await json(exampleRates(options, Date.now()));
   else await json(answerAboutData(route.request().url(), route.request().postDataJSON()));
 }

@@ -71,7 +71,9 @@ export async function startDashboardRelay(
     request.headers = { ...loginHeaders(login), ...Object.fromEntries(kept), [SHARED_PORT_HEADER]: '1' };
     if (clusterId !== undefined) request.headers[EXPECTED_CLUSTER_HEADER] = clusterId;
     const { status, headers, body } = await forwarder.forward(address, path, request);
-    response.writeHead(status, headers).flushHeaders();
+    // The node takes the request for one of a program, and asks for `Basic`. A browser would then hold it back for its own dialog.
+    const challenge = status === 401 && { 'www-authenticate': 'Bearer realm="quoin"' };
+    response.writeHead(status, { ...headers, ...challenge }).flushHeaders();
     await pipeline(body, response);
   };
   const server = createServer({ maxHeaderSize: 4 * LIMITS.maxKeyBytes }, (request, response) => {

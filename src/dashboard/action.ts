@@ -1,9 +1,6 @@
 /** Runs what the user has asked for, and keeps its outcome for the page. */
 import { signal } from '@preact/signals';
-import { getErrorMessage, RequestFailure } from './http.js';
-
-export const CONFLICT =
-  'Another client has changed this key since you opened it, so nothing was done. Open it again.';
+import { getErrorMessage } from './http.js';
 
 export class Action {
   readonly isBusy = signal(false);
@@ -16,8 +13,7 @@ export class Action {
     try {
       this.outcome.value = { isFailure: false, text: await run() };
     } catch (error) {
-      const isConflict = error instanceof RequestFailure && error.status === 412;
-      this.outcome.value = { isFailure: true, text: isConflict ? CONFLICT : getErrorMessage(error) };
+      this.outcome.value = { isFailure: true, text: getErrorMessage(error) };
     } finally {
       this.isBusy.value = false;
     }

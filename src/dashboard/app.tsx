@@ -1,8 +1,9 @@
 /** The frame of the page: the cluster's name and health, and the navigation between views. */
 import type { ComponentChildren } from 'preact';
-import { logOutAndClear, overview, statusFailure } from './cluster.js';
-import { isLoginNeeded, userName } from './http.js';
+import { overview, statusFailure } from './cluster.js';
+import { isLoginNeeded, logOut, userName } from './http.js';
 import { Notice } from './parts/notice.js';
+import { mayReadBucket, rights } from './rights.js';
 import { linkTo, route, VIEWS, type ViewName } from './route.js';
 import { QueuesView } from './structures/queues.js';
 import { TablesView } from './structures/tables.js';
@@ -88,26 +89,34 @@ function Content() {
   );
 }
 
-function Navigation() {
+function Account() {
   const user = userName();
+  if (user === undefined && rights.value?.hasUsers === false) return null;
+  const current = rights.value === undefined ? '' : ` (now ${rights.value.user})`;
+  return (
+    <button type="button" class="quiet" onClick={logOut}>
+      {user === undefined ? `Log in${current}` : `Log out ${user}`}
+    </button>
+  );
+}
+
+function Navigation() {
+  const { bucket } = route.value;
+  const keptBucket = bucket !== undefined && mayReadBucket(bucket) ? bucket : undefined;
   return (
     <>
       <nav aria-label="Views">
         {VIEWS.map((view) => (
           <a
             key={view}
-            href={linkTo(view, BUCKET_VIEWS.has(view) ? route.value.bucket : undefined)}
+            href={linkTo(view, BUCKET_VIEWS.has(view) ? keptBucket : undefined)}
             aria-current={route.value.view === view ? 'page' : undefined}
           >
             {TITLES[view]}
           </a>
         ))}
       </nav>
-      {user !== undefined && (
-        <button type="button" class="quiet" onClick={logOutAndClear}>
-          Log out {user}
-        </button>
-      )}
+      {overview.value !== undefined && <Account />}
     </>
   );
 }

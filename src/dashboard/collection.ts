@@ -1,12 +1,12 @@
 /** Reads and changes one collection over the node's HTTP API. */
-import type { ElementJson, ElementPageJson, JsonBytes } from '../api/status/key-details.js';
+import type { ElementJson, ElementPageJson, JsonBytes, Preview } from '../api/status/key-details.js';
 import type { BucketOverview } from '../api/status/overview.js';
-import { CONFLICT } from './action.js';
-import { encodeKeyForUrl, toLatin1 } from './bytes.js';
-import { fetchFromNode, postJson } from './http.js';
-import { bucketPath } from './keys.js';
+import { encodeKeyForUrl, jsonToBytes, toLatin1 } from './bytes.js';
+import { fetchFromNode, hasStatus, postJson } from './http.js';
+import { bucketPath, LONG_VALUE_BYTES } from './keys.js';
 
 export const PAGE_ELEMENTS = 50;
+const MAX_FETCHED_FIELDS = 32;
 
 /** The display names of each type and its elements. */
 export const COLLECTIONS = {
@@ -46,6 +46,20 @@ export function toPairs(reply: JsonReply | undefined): (readonly [JsonBytes, Jso
 export const areBytesEqual = (left: JsonBytes, right: JsonBytes): boolean =>
   toLatin1(left) === toLatin1(right);
 
+export const isCompletePreview = ({ start, sizeBytes }: Preview): boolean =>
+  jsonToBytes(start).length === sizeBytes;
+
+const toPreview = (whole: JsonBytes): Preview => ({ start: whole, sizeBytes: jsonToBytes(whole).length });
+
+/** An element with its whole value, unless that is too long to fetch. */
+export interface StoredElement extends ElementJson {
+  /** Only a value that is too long has the version of its key, which stands for its bytes in a comparison. */
+  readonly version?: string;
+}
+
+/** A command without its key. */
+export type CollectionCommand = readonly [name: string, ...args: JsonBytes[]];
+
 export class RemoteCollection {
   readonly #bucket: BucketOverview;
   readonly #key: JsonBytes;
@@ -81,43 +95,83 @@ export class RemoteCollection {
     return (await response.json()) as ElementPageJson;
   }
 
-  /** Looks up a field or a member by its name, without fetching the value of a field. */
-  async find(name: JsonBytes): Promise<ElementJson | undefined> {
-    if (this.type === 'set') return (await this.run('SISMEMBER', name)) === 1 ? { name } : undefined;
-    if (this.type === 'zset') {
-      const score = await this.run('ZSCORE', name);
-      return typeof score === 'string'
-        ? { name, value: { start: score, sizeBytes: score.length } }
-        : undefined;
-    }
-    if ((await this.run('HEXISTS', name)) !== 1) return undefined;
-    return { name, value: { start: '', sizeBytes: Number(await this.run('HSTRLEN', name)) } };
+  /** Resolves to `0` if the key does not exist. It takes no right besides those to list the elements. */
+  async readVersion(): Promise<string> {
+    return (await this.readPage(undefined, false, 1)).version;
   }
 
-  /**
-   * Replaces a list's element, or removes it when `value` is undefined. An index names another element after each push or pop, so
-   * the write happens only if the element is still the one that the user has seen. `whole` is its value, where that has been
-   * fetched.
-   */
-  async changeListElement(
-    seen: ElementJson,
-    whole: JsonBytes | undefined,
-    value: JsonBytes | undefined,
-  ): Promise<void> {
-    const { name: index } = seen;
-    const { elements, version } = await this.readPage(toLatin1(index), false, 1);
-    if (JSON.stringify(elements[0]) !== JSON.stringify(seen)) throw new Error(CONFLICT);
-    if (whole !== undefined && !areBytesEqual(toBytes(await this.run('LINDEX', index)), whole))
-      throw new Error(CONFLICT);
-    // Redis has no command that removes by index, so the element is first replaced by a unique marker.
-    const marker = `removed-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
-    const commands = [
-      ['LSET', this.#key, index, value ?? marker],
-      ...(value === undefined ? [['LREM', this.#key, '1', marker]] : []),
-    ];
-    await fetchFromNode(`${bucketPath('elements', this.#bucket)}?version=${version}`, {
-      method: 'POST',
-      body: JSON.stringify(commands),
+  /** Looks up a field or a member by its name, or the element of a list by its index. */
+  async find(name: JsonBytes): Promise<StoredElement | undefined> {
+    if (this.type === 'set') return (await this.run('SISMEMBER', name)) === 1 ? { name } : undefined;
+    if (this.type === 'zset') return await this.#readValue('ZSCORE', name);
+    if (this.type === 'hash') {
+      const sizeBytes = Number(await this.run('HSTRLEN', name));
+      if (sizeBytes <= LONG_VALUE_BYTES) return await this.#readValue('HGET', name);
+      return { name, value: { start: '', sizeBytes }, version: await this.readVersion() };
+    }
+    const {
+      elements: [element],
+      version,
+    } = await this.readPage(toLatin1(name), false, 1);
+    if (element?.value === undefined || isCompletePreview(element.value)) return element;
+    return element.value.sizeBytes > LONG_VALUE_BYTES
+      ? { ...element, version }
+      : await this.#readValue('LINDEX', name);
+  }
+
+  /** Fetches what a page with this version has truncated of an element. Resolves to undefined if the element is gone by now. */
+  async complete(element: ElementJson, version: string): Promise<StoredElement | undefined> {
+    const { name, value } = element;
+    if (this.type === 'stream') return await this.#completeEntry(element);
+    if (value === undefined || isCompletePreview(value)) return element;
+    return value.sizeBytes > LONG_VALUE_BYTES ? { ...element, version } : await this.find(name);
+  }
+
+  /** Resolves to the time at which a field expires by the browser's clock, or to undefined if it has no TTL of its own. */
+  async readFieldExpiry(name: JsonBytes): Promise<number | undefined> {
+    const reply = await this.run('HPTTL', 'FIELDS', '1', name).catch((error: unknown) => {
+      // A node of 0.9 does not say beforehand whether the user may read the TTL.
+      if (hasStatus(error, 403)) return null;
+      throw error;
     });
+    const [ttlMs] = toList(reply);
+    return typeof ttlMs === 'number' && ttlMs >= 0 ? Date.now() + ttlMs : undefined;
+  }
+
+  /** Runs the commands as one transaction. Resolves to false, and runs none, unless the key still has this version. */
+  async commit(version: string, commands: readonly CollectionCommand[]): Promise<boolean> {
+    try {
+      await fetchFromNode(`${bucketPath('elements', this.#bucket)}?version=${version}`, {
+        method: 'POST',
+        body: JSON.stringify(commands.map(([name, ...args]) => [name, this.#key, ...args])),
+      });
+      return true;
+    } catch (error) {
+      if (hasStatus(error, 412)) return false;
+      throw error;
+    }
+  }
+
+  async #readValue(command: string, name: JsonBytes): Promise<StoredElement | undefined> {
+    const reply = await this.run(command, name);
+    return reply === null ? undefined : { name, value: toPreview(toBytes(reply)) };
+  }
+
+  /** Replaces the truncated fields of a stream entry by whole ones, unless the entry is too large. */
+  async #completeEntry(entry: ElementJson): Promise<ElementJson> {
+    const { name, fields, fieldCount = 0 } = entry;
+    const parts = fields?.flat() ?? [];
+    const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);
+    if (parts.every(isCompletePreview) || fieldCount > MAX_FETCHED_FIELDS || sizeBytes > LONG_VALUE_BYTES)
+      return entry;
+    const [found] = toList(await this.run('XRANGE', name, name));
+    if (found === undefined) return entry;
+    return {
+      ...entry,
+      fields: toPairs(toList(found)[1]).map(([field, value]) => [
+        toPreview(field),
+        toPreview(toBytes(value)),
+      ]),
+    };
   }
 }

@@ -4,7 +4,7 @@ import type { JsonBytes } from '../api/status/key-details.js';
 import type { BucketOverview } from '../api/status/overview.js';
 import { overview } from './cluster.js';
 import { splitArguments } from './command-line.js';
-import { getErrorMessage, postJson, RequestFailure, userName } from './http.js';
+import { getErrorMessage, hasStatus, isLoginNeeded, postJson, userName } from './http.js';
 import { bucketPath } from './keys.js';
 import { linkTo } from './route.js';
 
@@ -23,10 +23,16 @@ export interface Exchange extends ConsoleReply {
   readonly line: string;
 }
 
+interface Transaction {
+  /** The bucket that was chosen at MULTI. All commands run there, whichever is chosen later. */
+  readonly bucket: BucketOverview;
+  /** Each request has a connection of its own, so these commands are sent together with EXEC. */
+  readonly commands: readonly (readonly JsonBytes[])[];
+}
+
 export const exchanges = signal<readonly Exchange[]>([]);
 export const isSending = signal(false);
-/** The commands since MULTI. Each request has a connection of its own, so they are sent together with EXEC. */
-export const transaction = signal<readonly (readonly JsonBytes[])[] | undefined>(undefined);
+export const transaction = signal<Transaction | undefined>(undefined);
 let lastId = 0;
 
 export function clearConsole(): void {
@@ -35,8 +41,7 @@ export function clearConsole(): void {
 }
 
 effect(() => {
-  userName();
-  clearConsole();
+  if (isLoginNeeded.value) clearConsole();
 });
 
 function selectBucket(name: JsonBytes | undefined): ConsoleReply {
@@ -48,10 +53,10 @@ function selectBucket(name: JsonBytes | undefined): ConsoleReply {
 
 async function execute(bucket: BucketOverview, args: readonly JsonBytes[]): Promise<ConsoleReply> {
   const name = typeof args[0] === 'string' ? args[0].toLowerCase() : '';
-  const queued = transaction.value;
+  const queued = transaction.value?.commands;
   if (queued === undefined && name === 'select') return selectBucket(args[1]);
   if (queued === undefined ? name === 'multi' : name !== 'exec' && name !== 'discard') {
-    transaction.value = [...(queued ?? []), args];
+    transaction.value = { bucket, commands: [...(queued ?? []), args] };
     return { text: queued === undefined ? 'OK' : 'QUEUED' };
   }
   transaction.value = undefined;
@@ -64,21 +69,22 @@ async function execute(bucket: BucketOverview, args: readonly JsonBytes[]): Prom
   return { ...shown[0], text: shown.map(({ text }) => text).join('\n') };
 }
 
-export async function send(bucket: BucketOverview, line: string): Promise<void> {
+export async function send(chosen: BucketOverview, line: string): Promise<void> {
+  const bucket = transaction.value?.bucket ?? chosen;
   const user = userName();
   isSending.value = true;
   let reply: ConsoleReply;
   try {
     reply = await execute(bucket, splitArguments(line));
   } catch (error) {
-    const isUnknown = error instanceof RequestFailure && error.status === 0;
+    const isUnknown = hasStatus(error, 0);
     reply = {
       text: `(error) ${getErrorMessage(error)}${isUnknown ? '; the command may have run' : ''}`,
       error: 'failed',
     };
   }
   isSending.value = false;
-  if (user !== userName()) return;
+  if (user !== userName() || isLoginNeeded.value) return;
   const kept = [...exchanges.value, { ...reply, id: ++lastId, bucket: bucket.name, line }].slice(
     -KEPT_EXCHANGES,
   );

@@ -5,7 +5,7 @@
 import type { JsonBytes } from '../api/status/key-details.js';
 import type { BucketOverview } from '../api/status/overview.js';
 import { encodeKeyForUrl } from './bytes.js';
-import { fetchFromNode, getErrorMessage, RequestFailure, sleepMs } from './http.js';
+import { fetchFromNode, getErrorMessage, hasStatus, sleepMs } from './http.js';
 import { bucketPath } from './keys.js';
 
 const POLL_MS = 1000;
@@ -49,7 +49,7 @@ export async function followKeys(
     } catch (error) {
       if (signal.aborted) return;
       listener.onStatus(getErrorMessage(error));
-      if (error instanceof RequestFailure && error.status === 403) return;
+      if (hasStatus(error, 403)) return;
       after = undefined;
     }
   }

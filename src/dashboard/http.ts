@@ -10,8 +10,11 @@ interface Login {
 /** The credentials are kept only in the page's memory, so they are gone when the page is closed or reloaded. */
 export const pageLogin = signal<Login | undefined>(undefined);
 
-/** Whether the node requires a login. */
+/** Whether the page shows the login form, and nothing else. */
 export const isLoginNeeded = signal(false);
+
+/** Whether the node has served the page without a login: as the user `default`, or as that of `quoin dashboard`. */
+export const isLoginOptional = signal(false);
 
 export const userName = (): string | undefined => pageLogin.value?.user;
 
@@ -26,6 +29,9 @@ export class RequestFailure extends Error {
     this.remedy = remedy;
   }
 }
+
+export const hasStatus = (error: unknown, status: number): error is RequestFailure =>
+  error instanceof RequestFailure && error.status === status;
 
 export const getErrorMessage = (error: unknown): string =>
   error instanceof Error ? error.message : String(error);
@@ -72,11 +78,13 @@ async function send(path: string, init: RequestInit, credentials: Login | undefi
 export async function fetchFromNode(path: string, init: RequestInit = {}): Promise<Response> {
   const credentials = pageLogin.value;
   try {
-    return await send(path, init, credentials);
+    const response = await send(path, init, credentials);
+    if (credentials === undefined) isLoginOptional.value = true;
+    return response;
   } catch (error) {
+    if (hasStatus(error, 401) && credentials === undefined) isLoginOptional.value = false;
     // A 401 for an earlier login says nothing about the current one.
-    if (error instanceof RequestFailure && error.status === 401 && credentials === pageLogin.value)
-      isLoginNeeded.value = true;
+    if (hasStatus(error, 401) && credentials === pageLogin.value) logOut();
     throw error;
   }
 }

@@ -2,7 +2,7 @@
 import type { JsonBytes, KeyDetails } from '../api/status/key-details.js';
 import type { BucketOverview } from '../api/status/overview.js';
 import { encodeKeyForUrl, jsonToBytes, toJsonBytes } from './bytes.js';
-import { fetchFromNode, postJson, RequestFailure } from './http.js';
+import { fetchFromNode, hasStatus, postJson } from './http.js';
 
 /** Longer values are fetched only when they are asked for. */
 export const LONG_VALUE_BYTES = 256 * 1024;
@@ -10,6 +10,15 @@ const PREVIEW_BYTES = 2048;
 const DESCRIBED_KEYS = 500;
 /** Long keys are described in several requests, whose bodies stay below the node's limit. */
 const DESCRIBED_CHARACTERS = 1024 * 1024;
+
+/** A write was not made, because the key is not as the page has shown it. */
+export class ConflictError extends Error {
+  static readonly CHANGED = 'Another client has changed this key since you opened it, so nothing was done.';
+
+  constructor(message = ConflictError.CHANGED) {
+    super(message);
+  }
+}
 
 export interface KeyListPage {
   readonly keys: readonly JsonBytes[];
@@ -154,7 +163,7 @@ export async function readKey(
     const bytes = new Uint8Array(await response.arrayBuffer());
     return { ...common, sizeBytes: bytes.length, bytes };
   } catch (error) {
-    if (error instanceof RequestFailure && error.status === 404) return undefined;
+    if (hasStatus(error, 404)) return undefined;
     throw error;
   }
 }
@@ -188,13 +197,32 @@ export async function writeKey(
   });
 }
 
-/** If a version is given and the bucket is linearizable, the deletion fails when the key has changed since that version. */
-export async function deleteRemoteKey(bucket: BucketOverview, key: JsonBytes, version = ''): Promise<void> {
-  const isConditional = bucket.linearizable && version !== '';
-  await runOperation(bucket, { op: 'delete', key, ...(isConditional && { ifVersion: version }) });
+/** In a linearizable bucket, an operation with this condition fails when the key has changed. An empty version is not known. */
+function toCondition(bucket: BucketOverview, version: string): Operation {
+  // The collection was already gone when its page was read.
+  if (version === '0') throw new ConflictError();
+  return bucket.linearizable && version !== '' ? { ifVersion: version } : {};
+}
+
+export async function deleteRemoteKey(
+  bucket: BucketOverview,
+  key: JsonBytes,
+  version: string,
+): Promise<void> {
+  await runOperation(bucket, { op: 'delete', key, ...toCondition(bucket, version) });
 }
 
 /** `ttl` is a duration such as `30m`, or `0` for none. */
-export async function expireKey(bucket: BucketOverview, key: JsonBytes, ttl: string): Promise<void> {
-  await runOperation(bucket, { op: 'touch', key, ttl: ttl === '0' ? '0ms' : ttl });
+export async function expireKey(
+  bucket: BucketOverview,
+  key: JsonBytes,
+  version: string,
+  ttl: string,
+): Promise<void> {
+  await runOperation(bucket, {
+    op: 'touch',
+    key,
+    ttl: ttl === '0' ? '0ms' : ttl,
+    ...toCondition(bucket, version),
+  });
 }

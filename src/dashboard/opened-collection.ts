@@ -3,7 +3,7 @@ import { signal } from '@preact/signals';
 import type { ElementJson, ElementPageJson } from '../api/status/key-details.js';
 import { toLatin1 } from './bytes.js';
 import { type JsonReply, PAGE_ELEMENTS, type RemoteCollection, toList, toPairs } from './collection.js';
-import { getErrorMessage } from './http.js';
+import { getErrorMessage, hasStatus } from './http.js';
 import type { OpenedElement } from './opened-element.js';
 
 /** The properties of a consumer group or a consumer, as XINFO names them. */
@@ -25,6 +25,8 @@ export class OpenedCollection {
   readonly element = signal<OpenedElement | undefined>(undefined);
   /** The consumer groups of a stream, or the reason why they cannot be read. */
   readonly groups = signal<readonly StreamInfo[] | string | undefined>(undefined);
+  /** The key's version when a page was last shown. It is empty before the first one. */
+  version = '';
   #lastRequest = 0;
 
   constructor(collection: RemoteCollection) {
@@ -85,9 +87,11 @@ export class OpenedCollection {
       // Hashes and sets come in the order of their hashes, which means nothing to a reader.
       this.page.value =
         type === 'hash' || type === 'set' ? { ...page, elements: page.elements.toSorted(byName) } : page;
+      this.version = page.version;
       this.failure.value = '';
     } catch (error) {
       if (request !== this.#lastRequest) return;
+      if (hasStatus(error, 403) && this.page.value !== undefined) this.element.value = undefined;
       this.page.value = undefined;
       this.failure.value = getErrorMessage(error);
     }

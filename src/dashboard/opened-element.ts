@@ -1,128 +1,191 @@
-/** The element of a collection that the user is reading, editing or adding. */
+/**
+ * The element of a collection that the user is reading, editing or adding.
+ *
+ * Invariant: a write replaces or removes only elements that the page has shown as they are. The page reads the key's version, compares
+ * these elements, and writes on the condition of that version. So a change of other elements is no conflict.
+ */
 import { signal } from '@preact/signals';
-import type { ElementJson, JsonBytes, Preview } from '../api/status/key-details.js';
-import { CONFLICT } from './action.js';
+import type { ElementJson, JsonBytes } from '../api/status/key-details.js';
 import { jsonToBytes, parseKey, toJsonBytes, toLatin1, visibleKey } from './bytes.js';
-import { areBytesEqual, type RemoteCollection, toBytes, toList, toPairs } from './collection.js';
+import {
+  areBytesEqual,
+  type CollectionCommand,
+  type CollectionKind,
+  type RemoteCollection,
+  type StoredElement,
+} from './collection.js';
 import { splitArguments } from './command-line.js';
 import { Draft } from './draft.js';
-import { LONG_VALUE_BYTES } from './keys.js';
+import { ConflictError } from './keys.js';
 
-const REMOVE_COMMANDS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM', stream: 'XDEL' } as const;
-const MAX_FETCHED_FIELDS = 32;
+/** The commands that the user must be allowed for each change. A list also has LPUSH. */
+export const ELEMENT_COMMANDS = {
+  hash: { add: ['hset'], save: ['hset'], remove: ['hdel'] },
+  list: { add: ['rpush'], save: ['lset'], remove: ['lset', 'lrem'] },
+  set: { add: ['sadd'], save: ['sadd'], remove: ['srem'] },
+  zset: { add: ['zadd'], save: ['zadd'], remove: ['zrem'] },
+  stream: { add: ['xadd'], save: [], remove: ['xdel'] },
+} as const satisfies Record<CollectionKind, Record<string, readonly string[]>>;
 
-export const isCompletePreview = ({ start, sizeBytes }: Preview): boolean =>
-  jsonToBytes(start).length === sizeBytes;
+/** An attempt fails when another client changes any element between its read and its write. */
+const MAX_ATTEMPTS = 20;
+const KEY_IS_GONE =
+  'This key has expired or been deleted since you opened it, so nothing was done. Saving again creates it without its former time to live.';
+const KEY_IS_BUSY =
+  'Other clients change this key too often for a safe edit, so nothing was done. Try again, or use the console.';
 
-const toPreview = (whole: JsonBytes): Preview => ({ start: whole, sizeBytes: jsonToBytes(whole).length });
-
-/** Returns the bytes that the user edits: a member, or a value. It is undefined for a stream entry, and for a value that is too long. */
-async function readContent(
-  collection: RemoteCollection,
-  { name, value }: ElementJson,
-): Promise<JsonBytes | undefined> {
-  const { type } = collection;
-  if (type === 'set' || type === 'zset') return name;
-  if (value === undefined || value.sizeBytes > LONG_VALUE_BYTES) return undefined;
-  if (isCompletePreview(value)) return value.start;
-  // The page may be old, and its index or field may stand for a much longer value by now.
-  const current =
-    type === 'hash'
-      ? await collection.find(name)
-      : (await collection.readPage(toLatin1(name), false, 1)).elements[0];
-  if (current?.value?.sizeBytes !== value.sizeBytes) throw new Error(CONFLICT);
-  return toBytes(await collection.run(type === 'hash' ? 'HGET' : 'LINDEX', name));
+/** What the page shows of the element's key. */
+export interface ShownKey {
+  readonly exists: boolean;
+  readonly mayExpire: boolean;
 }
 
-/** Replaces the truncated fields of a stream entry by whole ones, unless the entry is too large. */
-async function completeEntry(collection: RemoteCollection, entry: ElementJson): Promise<ElementJson> {
-  const { name, fields, fieldCount = 0 } = entry;
-  const parts = fields?.flat() ?? [];
-  const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);
-  if (parts.every(isCompletePreview) || fieldCount > MAX_FETCHED_FIELDS || sizeBytes > LONG_VALUE_BYTES)
-    return entry;
-  const [found] = toList(await collection.run('XRANGE', name, name));
-  if (found === undefined) return entry;
-  return {
-    ...entry,
-    fields: toPairs(toList(found)[1]).map(([field, value]) => [toPreview(field), toPreview(toBytes(value))]),
-  };
+/** An element that differed from the shown one. `stored` is undefined if it no longer exists. */
+export interface ElementConflict {
+  readonly name: JsonBytes;
+  readonly stored: StoredElement | undefined;
+}
+
+function isSameElement(left: StoredElement | undefined, right: StoredElement | undefined): boolean {
+  if (left === undefined || right === undefined) return left === right;
+  if (left.version !== undefined || right.version !== undefined) return left.version === right.version;
+  return areBytesEqual(left.value?.start ?? '', right.value?.start ?? '');
+}
+
+/** Returns the bytes that the user edits: a member, or a value. It is undefined for a stream entry, and for a value that is too long. */
+function findEditable(type: CollectionKind, element: StoredElement | undefined): JsonBytes | undefined {
+  if (type === 'stream' || element?.version !== undefined) return undefined;
+  return (type === 'set' || type === 'zset' ? element?.name : element?.value?.start) ?? '';
 }
 
 export class OpenedElement {
   readonly #collection: RemoteCollection;
-  readonly #content: JsonBytes | undefined;
+  /** The elements that the page has shown, by name. It expects any other one to be absent. */
+  readonly #shown = new Map<string, StoredElement | undefined>();
   /** A new element has no stored form yet. */
   readonly element: ElementJson | undefined;
+  /** When a field with a TTL of its own expires, by the browser's clock. */
+  readonly expiresAtMs: number | undefined;
   /** The draft holds the value or the member, if the page can edit it. */
   readonly draft: Draft | undefined;
   /** The additional input: the name of a new field, a score, or the fields of a new stream entry. */
   readonly extra = signal('');
+  readonly conflict = signal<ElementConflict | undefined>(undefined);
 
-  constructor(collection: RemoteCollection, element?: ElementJson, content?: JsonBytes) {
+  constructor(collection: RemoteCollection, element?: StoredElement, expiresAtMs?: number) {
     this.#collection = collection;
-    this.#content = content;
     this.element = element;
-    const isEditable = element === undefined ? collection.type !== 'stream' : content !== undefined;
-    this.draft = isEditable ? new Draft(jsonToBytes(content ?? '')) : undefined;
+    this.expiresAtMs = expiresAtMs;
+    if (element !== undefined) this.#shown.set(toLatin1(element.name), element);
+    const editable = findEditable(collection.type, element);
+    this.draft = editable === undefined ? undefined : new Draft(jsonToBytes(editable));
     if (collection.type === 'zset') this.extra.value = visibleKey(element?.value?.start ?? '0');
   }
 
-  static async open(collection: RemoteCollection, element: ElementJson): Promise<OpenedElement> {
-    return new OpenedElement(
-      collection,
-      await completeEntry(collection, element),
-      await readContent(collection, element),
+  /** Whether saving removes the opened member, because the user has changed its name. */
+  get isRenamed(): boolean {
+    const { type } = this.#collection;
+    return (
+      (type === 'set' || type === 'zset') && this.element !== undefined && this.draft?.isChanged === true
     );
   }
 
   /** `isFirst` adds a new element at the start of a list. */
-  async save(isFirst = false): Promise<void> {
-    const collection = this.#collection;
-    const { element } = this;
-    if (collection.type === 'stream') {
-      await collection.run('XADD', '*', ...splitArguments(this.extra.value));
-      return;
-    }
+  async save(key: ShownKey, isFirst = false): Promise<void> {
+    const { type } = this.#collection;
+    if (type === 'stream') return await this.#append(key, ['XADD', '*', ...splitArguments(this.extra.value)]);
     const bytes = this.draft?.bytes.value;
     if (bytes === undefined) return;
     const content = toJsonBytes(bytes);
-    if (collection.type === 'hash') await this.#saveField(content);
-    else if (collection.type !== 'list') await this.#saveMember(content);
-    else if (element === undefined) await collection.run(isFirst ? 'LPUSH' : 'RPUSH', content);
-    else await collection.changeListElement(element, this.#content, content);
+    if (type === 'hash') return await this.#saveField(key, content);
+    if (type !== 'list') return await this.#saveMember(key, content);
+    if (this.element === undefined) return await this.#append(key, [isFirst ? 'LPUSH' : 'RPUSH', content]);
+    const index = this.#requireShown(this.element.name);
+    await this.#commit(key, [index], [['LSET', index, content]]);
   }
 
-  async remove(): Promise<void> {
-    const { element } = this;
+  async remove(key: ShownKey): Promise<void> {
+    if (this.element === undefined) return;
+    const name = this.#requireShown(this.element.name);
     const { type } = this.#collection;
-    if (element === undefined) return;
-    if (type === 'list') await this.#collection.changeListElement(element, this.#content, undefined);
-    else await this.#collection.run(REMOVE_COMMANDS[type], element.name);
+    if (type === 'stream') {
+      // An entry never changes, so there is nothing to compare.
+      if ((await this.#collection.run('XDEL', name)) === 0) throw new ConflictError();
+    } else if (type === 'list') {
+      // Redis has no command that removes by index, so the element is first replaced by a unique marker.
+      const marker = `removed-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
+      await this.#commit(
+        key,
+        [name],
+        [
+          ['LSET', name, marker],
+          ['LREM', '1', marker],
+        ],
+      );
+    } else await this.#commit(key, [name], [[ELEMENT_COMMANDS[type].remove[0], name]]);
   }
 
-  async #saveField(value: JsonBytes): Promise<void> {
-    const collection = this.#collection;
-    if (this.element === undefined) {
-      if ((await collection.run('HSETNX', parseKey(this.extra.value), value)) === 0)
-        throw new Error('The hash already has this field.');
-      return;
+  #isShown(name: JsonBytes): boolean {
+    return this.#shown.get(toLatin1(name)) !== undefined;
+  }
+
+  #requireShown(name: JsonBytes): JsonBytes {
+    if (!this.#isShown(name)) throw new Error('It no longer exists, so nothing was done.');
+    return name;
+  }
+
+  #saveField(key: ShownKey, value: JsonBytes): Promise<void> {
+    const name = this.element?.name ?? parseKey(this.extra.value);
+    // HSET would remove the field's own TTL, and without FXX a field that expires at this moment would come back for ever.
+    const command: CollectionCommand = this.#isShown(name)
+      ? ['HSETEX', 'FXX', 'KEEPTTL', 'FIELDS', '1', name, value]
+      : ['HSET', name, value];
+    return this.#commit(key, [name], [command]);
+  }
+
+  /** A renamed member is added before the old one is removed, so that the key never becomes empty and loses its TTL. */
+  #saveMember(key: ShownKey, member: JsonBytes): Promise<void> {
+    const isSet = this.#collection.type === 'set';
+    const add: CollectionCommand = isSet ? ['SADD', member] : ['ZADD', this.extra.value.trim(), member];
+    const old = this.element?.name ?? member;
+    if (areBytesEqual(old, member)) return this.#commit(key, [member], [add]);
+    return this.#commit(key, [old, member], [add, [isSet ? 'SREM' : 'ZREM', old]]);
+  }
+
+  /** Appending overwrites nothing. It needs a condition only where it could bring back a key that has expired. */
+  async #append(key: ShownKey, command: CollectionCommand): Promise<void> {
+    if (key.mayExpire) await this.#commit(key, [], [command]);
+    else await this.#collection.run(...command);
+  }
+
+  async #commit(
+    key: ShownKey,
+    names: readonly JsonBytes[],
+    commands: readonly CollectionCommand[],
+  ): Promise<void> {
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+      const version = await this.#collection.readVersion();
+      const conflict = await this.#findConflict(names);
+      if (key.exists && version === '0') throw new ConflictError(KEY_IS_GONE);
+      if (conflict !== undefined) throw new ConflictError(conflict);
+      if (await this.#collection.commit(version, commands)) return;
     }
-    const { name } = this.element;
-    const current = await collection.find(name);
-    const stored = current === undefined ? undefined : await readContent(collection, current);
-    if (stored === undefined || !areBytesEqual(stored, this.#content ?? '')) throw new Error(CONFLICT);
-    await collection.run('HSET', name, value);
+    throw new ConflictError(KEY_IS_BUSY);
   }
 
-  /** A changed member is added before the old one is removed, so a failure in between loses nothing. */
-  async #saveMember(member: JsonBytes): Promise<void> {
-    const collection = this.#collection;
-    const old = this.element?.name;
-    // A worker may have taken the member, and saving must not bring it back.
-    if (old !== undefined && (await collection.find(old)) === undefined) throw new Error(CONFLICT);
-    if (collection.type === 'set') await collection.run('SADD', member);
-    else await collection.run('ZADD', this.extra.value.trim(), member);
-    if (old !== undefined && !areBytesEqual(old, member)) await this.remove();
+  /** Shows the first of these elements that differs from the shown one, so that the next save may replace it. Returns the message. */
+  async #findConflict(names: readonly JsonBytes[]): Promise<string | undefined> {
+    for (const name of names) {
+      const stored = await this.#collection.find(name);
+      const id = toLatin1(name);
+      if (isSameElement(stored, this.#shown.get(id))) continue;
+      const message = this.#shown.has(id)
+        ? ConflictError.CHANGED
+        : 'This name already exists, so nothing was done.';
+      this.#shown.set(id, stored);
+      this.conflict.value = { name, stored };
+      return message;
+    }
+    return undefined;
   }
 }

@@ -1,5 +1,10 @@
-/** The key that is open: what is known of it, and the value as the user is changing it. */
-import { signal } from '@preact/signals';
+/**
+ * The key that is open: what is known of it, and the value as the user is changing it.
+ *
+ * Invariants: each write is conditional on the version that the page has shown. A conflict or a failed request never discards the
+ * user's text; only the loss of the right to read does.
+ */
+import { batch, signal } from '@preact/signals';
 import type { JsonBytes } from '../api/status/key-details.js';
 import type { BucketOverview } from '../api/status/overview.js';
 import { parseStructureKey, type StructureKey } from '../client/inspection/structure-keys.js';
@@ -7,8 +12,9 @@ import { Action } from './action.js';
 import { visibleKey } from './bytes.js';
 import { type CollectionKind, isCollectionKind, RemoteCollection } from './collection.js';
 import { Draft } from './draft.js';
-import { getErrorMessage } from './http.js';
+import { getErrorMessage, hasStatus } from './http.js';
 import {
+  ConflictError,
   deleteRemoteKey,
   expireKey,
   type FetchedValue,
@@ -19,12 +25,26 @@ import {
   writeKey,
 } from './keys.js';
 import { OpenedCollection } from './opened-collection.js';
+import { ELEMENT_COMMANDS, type ShownKey } from './opened-element.js';
+import { type ButtonDenial, denyButton, fetchDeniedCommands } from './rights.js';
+
+/** The commands of the editor that a user who may read a key can lack. */
+const CHECKED_COMMANDS = [
+  ...new Set(
+    Object.values(ELEMENT_COMMANDS).flatMap(({ add, save, remove }) => [...add, ...save, ...remove]),
+  ),
+  ...['set', 'del', 'pexpire', 'lpush', 'hpttl'],
+];
+const UNSURE =
+  'An eventual bucket cannot compare. The page has read the key again just before, but cannot be sure that no other write was lost.';
 
 export interface StringContent {
   readonly is: 'string';
   /** A key that does not exist yet has no stored value. */
   readonly stored: FetchedValue | undefined;
   readonly draft: Draft;
+  /** Whether the draft was made from an earlier value than the stored one. */
+  readonly isConflict?: true;
 }
 
 type Content =
@@ -32,6 +52,22 @@ type Content =
   | { readonly is: 'failed'; readonly message: string }
   | { readonly is: 'collection'; readonly opened: OpenedCollection }
   | StringContent;
+
+interface ReadOptions {
+  /** Whether a long string is fetched too. */
+  readonly isWhole?: boolean;
+  /** What happens to the user's text if the key has changed: it goes, it stays alone, or it is shown next to the new value. */
+  readonly edits?: 'discard' | 'keep' | 'compare';
+}
+
+function toStringContent(stored: FetchedValue | undefined): StringContent {
+  return { is: 'string', stored, draft: new Draft(stored?.bytes) };
+}
+
+function hasEdits(content: Content): boolean {
+  if (content.is === 'string') return content.draft.isChanged;
+  return content.is === 'collection' && content.opened.element.value !== undefined;
+}
 
 function download(name: string, bytes: Uint8Array<ArrayBuffer>): void {
   const url = URL.createObjectURL(new Blob([bytes]));
@@ -59,11 +95,14 @@ export class OpenedKey {
   readonly isChangeConfirmed = signal(false);
   readonly metadata = signal<KeyMetadataView | undefined>(undefined);
   readonly content = signal<Content>({ is: 'loading' });
+  /** Why the shown content could not be read again, or empty. */
+  readonly readFailure = signal('');
   /** The TTL as the user has typed it. While it is empty, the key's TTL stays unchanged. */
   readonly ttl = signal('');
   readonly action = new Action();
   /** Called after the user has changed the key. */
   onChange: () => void = () => undefined;
+  readonly #denied = signal<readonly string[]>([]);
   readonly #ending = new AbortController();
   #lastRead = 0;
 
@@ -76,47 +115,60 @@ export class OpenedKey {
 
   get exists(): boolean {
     const { value: content } = this.content;
-    return content.is === 'string' ? content.stored !== undefined : this.metadata.value?.type !== 'none';
+    const type = this.metadata.value?.type;
+    return content.is === 'string' ? content.stored !== undefined || isCollectionKind(type) : type !== 'none';
+  }
+
+  get shown(): ShownKey {
+    const { exists } = this;
+    return { exists, mayExpire: exists && this.metadata.value?.expiresAtMs !== null };
+  }
+
+  /** The version that the page shows, or empty if it is not known. */
+  get #version(): string {
+    const { value: content } = this.content;
+    if (content.is === 'collection') return content.opened.version;
+    return content.is === 'string' ? (content.stored?.version ?? '') : '';
+  }
+
+  /** Returns the attributes of a button that runs these commands. */
+  needs(...commands: readonly string[]): ButtonDenial {
+    return denyButton(this.#denied.value, commands);
   }
 
   close(): void {
     this.#ending.abort();
   }
 
-  /** Never rejects. `isWhole` also fetches a long string. With `keepsEdits` a value that the user is editing stays. */
-  async read({ isWhole = false, keepsEdits = false } = {}): Promise<void> {
+  /** Never rejects. */
+  async read({ isWhole = false, edits = 'discard' }: ReadOptions = {}): Promise<void> {
     const { signal: ending } = this.#ending;
     const read = ++this.#lastRead;
-    const before = this.content.value;
     try {
-      const [metadata] = await fetchKeyMetadata(this.bucket, [this.name], ending);
-      const type = metadata?.type;
-      // The key of a queue disappears whenever it is empty. The page keeps showing it as a collection meanwhile.
-      const isSame =
-        before.is === 'collection' && (type === 'none' || type === before.opened.collection.type);
-      let content: Content = before;
-      if (!isSame && isCollectionKind(type)) content = this.#openCollection(type);
-      else if (!isSame) content = await this.#readString(isWhole, metadata?.size);
-      if (content.is === 'collection') await content.opened.reload(type !== 'none');
-      if (read !== this.#lastRead || (keepsEdits && before.is === 'string' && before.draft.isChanged)) return;
-      this.metadata.value = metadata;
-      this.content.value = content;
+      const [[metadata], denied] = await Promise.all([
+        fetchKeyMetadata(this.bucket, [this.name], ending),
+        fetchDeniedCommands(this.bucket.name, this.name, CHECKED_COMMANDS),
+      ]);
+      const content = await this.#readContent(metadata, isWhole);
+      if (read !== this.#lastRead) return;
+      batch(() => {
+        this.#denied.value = denied;
+        this.readFailure.value = '';
+        this.#show(metadata, content, edits);
+      });
     } catch (error) {
-      if (read === this.#lastRead && !ending.aborted)
-        this.content.value = { is: 'failed', message: getErrorMessage(error) };
+      if (read === this.#lastRead && !ending.aborted) this.#showFailure(error);
     }
   }
 
   /** Reads the key again after another client has changed it, unless that would discard the user's edits. */
   async refresh(): Promise<void> {
-    if (!this.action.isBusy.value) await this.read({ keepsEdits: true });
+    if (!this.action.isBusy.value) await this.read({ edits: 'keep' });
   }
 
   /** Chooses the type of a key that does not exist yet. */
   chooseType(type: string): void {
-    this.content.value = isCollectionKind(type)
-      ? this.#openCollection(type)
-      : { is: 'string', stored: undefined, draft: new Draft() };
+    this.content.value = isCollectionKind(type) ? this.#openCollection(type) : toStringContent(undefined);
   }
 
   /** Runs a write, and then shows the key as it is now. */
@@ -124,10 +176,18 @@ export class OpenedKey {
     return this.action.attempt(async () => {
       if (this.structure !== undefined && !this.isChangeConfirmed.value)
         throw new Error('Nothing was changed. Read the warning, and choose “Change it anyway” first.');
-      await write();
+      try {
+        if (!this.bucket.linearizable) await this.#checkUnchanged();
+        await write();
+      } catch (error) {
+        if (!(error instanceof ConflictError || hasStatus(error, 412))) throw error;
+        await this.read({ edits: 'compare' });
+        this.onChange();
+        throw error instanceof ConflictError ? error : new ConflictError();
+      }
       await this.read({ isWhole });
       this.onChange();
-      return message;
+      return this.bucket.linearizable ? message : `${message} ${UNSURE}`;
     });
   }
 
@@ -146,21 +206,19 @@ export class OpenedKey {
 
   saveTtl(): Promise<void> {
     return this.change('Saved.', async () => {
-      await expireKey(this.bucket, this.name, this.ttl.value.trim());
+      await expireKey(this.bucket, this.name, this.#version, this.ttl.value.trim());
       this.ttl.value = '';
     });
   }
 
   remove(): Promise<void> {
-    const { value: content } = this.content;
-    return this.change('Deleted.', () =>
-      deleteRemoteKey(this.bucket, this.name, content.is === 'string' ? content.stored?.version : undefined),
-    );
+    return this.change('Deleted.', () => deleteRemoteKey(this.bucket, this.name, this.#version));
   }
 
-  readWhole(): Promise<void> {
+  /** Shows the stored value instead of the user's text. */
+  reopen(options: ReadOptions = {}): Promise<void> {
     return this.action.attempt(async () => {
-      await this.read({ isWhole: true });
+      await this.read(options);
       return '';
     });
   }
@@ -172,6 +230,51 @@ export class OpenedKey {
       download(this.title, stored.bytes);
       return 'Downloaded.';
     });
+  }
+
+  /** An eventual bucket has no conditional writes, so this comparison is all that the page can do. */
+  async #checkUnchanged(): Promise<void> {
+    if (this.exists && this.#version === '') return;
+    const current = await readKey(this.bucket, this.name, this.#ending.signal);
+    if ((current?.version ?? '') !== this.#version) throw new ConflictError();
+  }
+
+  async #readContent(metadata: KeyMetadataView | undefined, isWhole: boolean): Promise<Content> {
+    const { value: before } = this.content;
+    const type = metadata?.type;
+    // The key of a queue disappears whenever it is empty. The page keeps showing it as a collection meanwhile.
+    const isSame = before.is === 'collection' && (type === 'none' || type === before.opened.collection.type);
+    let content: Content = before;
+    if (!isSame)
+      content = isCollectionKind(type)
+        ? this.#openCollection(type)
+        : await this.#readString(isWhole, metadata?.size);
+    if (content.is === 'collection') await content.opened.reload(type !== 'none');
+    return content;
+  }
+
+  #show(metadata: KeyMetadataView | undefined, content: Content, edits: ReadOptions['edits']): void {
+    const { value: before } = this.content;
+    const isDiscarded = edits === 'discard' || !hasEdits(before);
+    if (isDiscarded || content === before) {
+      this.metadata.value = metadata;
+      // After a conflict, an unchanged value still has the user's text in its field.
+      const hasStaleDraft = isDiscarded && content.is === 'string' && content.isConflict === true;
+      this.content.value = hasStaleDraft ? toStringContent(content.stored) : content;
+    } else if (edits === 'compare' && before.is === 'string') {
+      this.metadata.value = metadata;
+      const stored = content.is === 'string' ? content.stored : undefined;
+      this.content.value = { is: 'string', stored, draft: before.draft, isConflict: true };
+    }
+  }
+
+  #showFailure(error: unknown): void {
+    const { is } = this.content.value;
+    const isKept = (is === 'string' || is === 'collection') && !hasStatus(error, 403);
+    this.readFailure.value = isKept ? getErrorMessage(error) : '';
+    if (isKept) return;
+    this.metadata.value = undefined;
+    this.content.value = { is: 'failed', message: getErrorMessage(error) };
   }
 
   #openCollection(type: CollectionKind): Content {
@@ -186,6 +289,6 @@ export class OpenedKey {
     const { value: before } = this.content;
     // An unchanged value keeps its field, with the form and the scroll position that the user has chosen.
     const isSame = before.is === 'string' && !isWhole && before.stored?.version === stored?.version;
-    return isSame ? before : { is: 'string', stored, draft: new Draft(stored?.bytes) };
+    return isSame ? before : toStringContent(stored);
   }
 }

@@ -2,6 +2,7 @@
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { getJson, type RequestFailure, sleepMs, toRequestFailure } from './http.js';
+import { rightsDigest } from './rights.js';
 
 export interface Polled<Value> {
   /** The latest value. It is kept when a later request fails, unless the user has lost the permission to read it. */
@@ -11,13 +12,13 @@ export interface Polled<Value> {
   readonly isLoading: boolean;
 }
 
-/** Calls `load` whenever `inputs` change, and with `intervalMs` also regularly. */
+/** Calls `load` whenever `inputs` or the user's rights change, and with `intervalMs` also regularly. */
 export function useLoaded<Value>(
   load: () => Promise<Value>,
   inputs: readonly unknown[],
   intervalMs?: number,
 ): Polled<Value> {
-  const key = JSON.stringify(inputs);
+  const key = JSON.stringify([inputs, rightsDigest.value]);
   const polled = useSignal<Omit<Polled<Value>, 'isLoading'> & { readonly key?: string }>({});
   useEffect(() => {
     const ending = new AbortController();

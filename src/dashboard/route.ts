@@ -1,5 +1,6 @@
 /** The current view is stored in the URL fragment, so that links, reloads and the back button work: `#/keys/default?prefix=user:`. */
 import { signal } from '@preact/signals';
+import { firstBucket } from './rights.js';
 
 export const VIEWS = [
   'overview',
@@ -28,6 +29,10 @@ export interface PageRoute extends KeySelection {
   /** The table or queue that is open, and the index by which rows are shown. */
   readonly name: string | undefined;
   readonly index: string | undefined;
+  /** The search among the rows, as the user has typed it. */
+  readonly equal: string;
+  readonly from: string;
+  readonly isReverse: boolean;
 }
 
 function parseRoute(fragment: string): PageRoute {
@@ -46,6 +51,9 @@ function parseRoute(fragment: string): PageRoute {
     bucket: decoded,
     name: parameters.get('name') ?? undefined,
     index: parameters.get('index') ?? undefined,
+    equal: parameters.get('equal') ?? '',
+    from: parameters.get('from') ?? '',
+    isReverse: parameters.has('reverse'),
     prefix: parameters.get('prefix') ?? '',
     key: parameters.get('key') ?? undefined,
   };
@@ -62,10 +70,16 @@ export function linkTo(view: ViewName, bucket?: string, parameters: Record<strin
   return `#/${view}${bucket === undefined ? '' : `/${encodeURIComponent(bucket)}`}${query === '' ? '' : `?${query}`}`;
 }
 
+/** Unlike an assignment to `location.hash`, this changes the route at once. */
+export function navigate(link: string): void {
+  if (link !== location.hash) history.pushState(null, '', link);
+  route.value = parseRoute(link);
+}
+
 /** Changes the prefix or the open key. With `replace`, as for each typed letter, the browser's history gets no new entry. */
 export function updateSelection(change: Partial<KeySelection>, history: 'push' | 'replace' = 'push'): void {
   const next = { ...route.value, ...change };
-  const { bucket = 'default', prefix, key } = next;
+  const { bucket = firstBucket.value, prefix, key } = next;
   const link = linkTo('keys', bucket, {
     ...(prefix !== '' && { prefix }),
     ...(key !== undefined && { key }),

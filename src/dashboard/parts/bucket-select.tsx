@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import type { BucketOverview } from '../../api/status/overview.js';
 import { overview } from '../cluster.js';
+import { firstBucket, mayReadBucket } from '../rights.js';
 import { linkTo, route } from '../route.js';
 
 /** `children` renders the view for the chosen bucket. */
@@ -11,7 +12,7 @@ export function BucketSelect({
   readonly children: (bucket: BucketOverview) => ComponentChildren;
 }) {
   const buckets = overview.value?.buckets ?? [];
-  const { view, bucket: name = 'default' } = route.value;
+  const { view, bucket: name = firstBucket.value } = route.value;
   const bucket = buckets.find((one) => one.name === name);
   return (
     <>
@@ -26,7 +27,11 @@ export function BucketSelect({
           >
             {bucket === undefined && <option value={name}>{name}</option>}
             {buckets.map((one) => (
-              <option key={one.name} value={one.name}>
+              <option
+                key={one.name}
+                value={one.name}
+                disabled={view !== 'console' && !mayReadBucket(one.name)}
+              >
                 {one.name}
               </option>
             ))}

@@ -5,6 +5,7 @@ import type { JsonBytes } from '../../api/status/key-details.js';
 import type { BucketOverview } from '../../api/status/overview.js';
 import { toLatin1 } from '../bytes.js';
 import { followKeys, type KeyChangeListener } from '../follow.js';
+import type { ButtonDenial } from '../rights.js';
 
 interface FieldProps {
   readonly label: string;
@@ -88,21 +89,21 @@ export function Alert({ message }: { readonly message: string }) {
   );
 }
 
-interface DeleteProps {
+interface DeleteProps extends ButtonDenial {
   readonly label: string;
   readonly isBusy: boolean;
   readonly onDelete: () => Promise<void>;
 }
 
 /** Deleting takes a second press, since it cannot be undone. */
-export function DeleteButton({ label, isBusy, onDelete }: DeleteProps) {
+export function DeleteButton({ label, isBusy, onDelete, ...denial }: DeleteProps) {
   const isConfirming = useSignal(false);
   const setConfirming = (wanted: boolean): void => {
     isConfirming.value = wanted;
   };
-  if (!isConfirming.value)
+  if (!isConfirming.value || denial.disabled === true)
     return (
-      <button type="button" class="quiet" onClick={() => setConfirming(true)}>
+      <button type="button" class="quiet" {...denial} onClick={() => setConfirming(true)}>
         {label}
       </button>
     );

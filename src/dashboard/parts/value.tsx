@@ -3,11 +3,10 @@ import { useId } from 'preact/hooks';
 import { formatAge, formatBytes } from '../../api/status/figures.js';
 import type { Preview } from '../../api/status/key-details.js';
 import { visibleValue } from '../bytes.js';
-import { COLLECTIONS, isCollectionKind } from '../collection.js';
+import { COLLECTIONS, isCollectionKind, isCompletePreview } from '../collection.js';
 import type { Draft, Form } from '../draft.js';
 import { formatJson } from '../json-text.js';
 import type { KeyMetadataView } from '../keys.js';
-import { isCompletePreview } from '../opened-element.js';
 
 const FORMS: readonly (readonly [Form, string])[] = [
   ['json', 'JSON'],
@@ -21,7 +20,7 @@ export function formatKeySize({ type, size }: KeyMetadataView): string {
   return `${size.toLocaleString('en')} ${COLLECTIONS[type][size === 1 ? 'one' : 'many']}`;
 }
 
-export function formatTtl({ expiresAtMs }: KeyMetadataView): string {
+export function formatTtl({ expiresAtMs }: Pick<KeyMetadataView, 'expiresAtMs'>): string {
   if (expiresAtMs === undefined) return '';
   if (expiresAtMs === null) return '–';
   return expiresAtMs < Date.now() ? 'expired' : formatAge(expiresAtMs - Date.now());

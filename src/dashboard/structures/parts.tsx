@@ -16,7 +16,7 @@ import { openPageBucket } from './page-client.js';
 export const GRID_ROWS = 50;
 /** The overview's reads count in the rates beside them, so they are rare. */
 export const OVERVIEW_POLL_MS = 15_000;
-/** Longer text would be slow to lay out. */
+/** Longer text is slow to lay out, so the user has to ask for it. */
 const MAX_DETAIL_LENGTH = 64 * 1024;
 
 export interface StructureProps {
@@ -42,8 +42,25 @@ export function CellText({ text }: { readonly text: string }) {
 }
 
 export function DetailText({ text }: { readonly text: string }) {
-  const start = shorten(text, MAX_DETAIL_LENGTH);
-  return <span class="value formatted">{visibleValue(formatJson(start) ?? start)}</span>;
+  const isWhole = useSignal(false);
+  const isCut = text.length > MAX_DETAIL_LENGTH && !isWhole.value;
+  const shown = isCut ? shorten(text, MAX_DETAIL_LENGTH) : text;
+  return (
+    <>
+      <span class="value formatted">{visibleValue(formatJson(shown) ?? shown)}</span>
+      {isCut && (
+        <button
+          type="button"
+          class="whole"
+          onClick={() => {
+            isWhole.value = true;
+          }}
+        >
+          Show all {formatAmount(text.length, 'character')}
+        </button>
+      )}
+    </>
+  );
 }
 
 interface ExpandableProps {

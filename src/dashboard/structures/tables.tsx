@@ -1,5 +1,7 @@
 /** The tables of a bucket, and the rows of one as a grid. Rows are read-only, because the page lacks the application's schema. */
 import { useSignal } from '@preact/signals';
+import { useLayoutEffect } from 'preact/hooks';
+import { QuoinError } from '../../base/errors.js';
 import {
   formatRowCell,
   formatTableIndex,
@@ -11,9 +13,9 @@ import {
   readRowPage,
 } from '../../client/inspection/tables.js';
 import { shorten, visibleKey, visibleValue } from '../bytes.js';
-import { Checkbox, TextField } from '../parts/controls.js';
+import { TextField } from '../parts/controls.js';
 import { useLoaded } from '../polling.js';
-import { linkTo, route } from '../route.js';
+import { linkTo, navigate, route } from '../route.js';
 import { openPageBucket } from './page-client.js';
 import {
   CellText,
@@ -71,11 +73,30 @@ function Grid({ items, columns }: InspectedRows) {
   );
 }
 
+/** The client's message about a wrong bound names its own options, which the page does not have. */
+function explainSearchError(error: unknown, { prefix = '', from = '' }: RowQuery, fields: string): unknown {
+  const inputs = [...(prefix === '' ? [] : ['“Equal to”']), ...(from === '' ? [] : ['“At least”'])];
+  if (!(error instanceof QuoinError && error.code === 'WRONG_ARGUMENTS') || inputs.length === 0) return error;
+  return new Error(
+    `Check ${inputs.join(' and ')}. A search takes at most one value for each field of the order (${fields}): text, a number, true or false, or a JSON list of these.`,
+  );
+}
+
+function formatOrderFields({ key, indexes }: InspectedTable, index: string | undefined): string {
+  return visibleValue((indexes.find(({ name }) => name === index)?.fields ?? key).join(', '));
+}
+
 /** An instance serves one query, so the parent must create a new one when the query changes. */
 function Rows({ bucket, table, query }: TableProps & { readonly query: RowQuery }) {
   const positions = useSignal<readonly string[]>([]);
   const after = positions.value.at(-1);
-  const page = useLoaded(() => readRowPage(openPageBucket(bucket), table, { ...query, after }), [after]);
+  const page = useLoaded(
+    () =>
+      readRowPage(openPageBucket(bucket), table, { ...query, after }).catch((error: unknown) => {
+        throw explainSearchError(error, query, formatOrderFields(table, query.index));
+      }),
+    [after],
+  );
   const { omittedColumnCount = 0, invalid = [] } = page.value ?? {};
   return (
     <>
@@ -118,21 +139,38 @@ function IndexSelect({ bucket, table: { name, key, indexes } }: TableProps) {
   );
 }
 
+/** The search is kept in the page's address, so that it survives a reload and can be shared. */
 function RowSearch({ index, ...props }: TableProps & { readonly index: string | undefined }) {
-  const prefix = useSignal('');
-  const from = useSignal('');
-  const isReverse = useSignal(false);
-  const submitted = useSignal({ prefix: '', from: '', count: 0 });
-  const { key, indexes } = props.table;
-  const fields = visibleValue((indexes.find(({ name }) => name === index)?.fields ?? key).join(', '));
-  const query = { ...submitted.value, index, reverse: isReverse.value, limit: GRID_ROWS };
+  const shown = route.value;
+  const prefix = useSignal(shown.equal);
+  const from = useSignal(shown.from);
+  // The same search is read again when the user submits it again.
+  const repeats = useSignal(0);
+  useLayoutEffect(() => {
+    prefix.value = shown.equal;
+    from.value = shown.from;
+  }, [shown.equal, shown.from]);
+  const fields = formatOrderFields(props.table, index);
+  const query = { prefix: shown.equal, from: shown.from, index, reverse: shown.isReverse, limit: GRID_ROWS };
+  const search = (isReverse: boolean): void => {
+    repeats.value++;
+    navigate(
+      linkTo('tables', props.bucket, {
+        name: props.table.name,
+        ...(index !== undefined && { index }),
+        ...(prefix.value !== '' && { equal: prefix.value }),
+        ...(from.value !== '' && { from: from.value }),
+        ...(isReverse && { reverse: 'true' }),
+      }),
+    );
+  };
   return (
     <>
       <form
         class="actions options filters"
         onSubmit={(event) => {
           event.preventDefault();
-          submitted.value = { prefix: prefix.value, from: from.value, count: submitted.value.count + 1 };
+          search(shown.isReverse);
         }}
       >
         <IndexSelect {...props} />
@@ -144,9 +182,16 @@ function RowSearch({ index, ...props }: TableProps & { readonly index: string | 
           title={BOUND_HINT}
         />
         <button type="submit">Show</button>
-        <Checkbox label="Last first" isChecked={isReverse} />
+        <label class="check">
+          <input
+            type="checkbox"
+            checked={shown.isReverse}
+            onChange={({ currentTarget }) => search(currentTarget.checked)}
+          />{' '}
+          Last first
+        </label>
       </form>
-      <Rows key={JSON.stringify(query)} {...props} query={query} />
+      <Rows key={JSON.stringify([query, repeats.value])} {...props} query={query} />
     </>
   );
 }

@@ -2,9 +2,9 @@
 import { useSignal } from '@preact/signals';
 import type { ElementJson } from '../../api/status/key-details.js';
 import { parseKey, shorten, visibleKey, visibleValue } from '../bytes.js';
-import { COLLECTIONS, type CollectionKind, PAGE_ELEMENTS } from '../collection.js';
+import { COLLECTIONS, type CollectionKind, PAGE_ELEMENTS, type StoredElement } from '../collection.js';
 import type { OpenedCollection } from '../opened-collection.js';
-import { OpenedElement } from '../opened-element.js';
+import { ELEMENT_COMMANDS, OpenedElement } from '../opened-element.js';
 import type { OpenedKey } from '../opened-key.js';
 import { Alert } from '../parts/controls.js';
 import { ValueText } from '../parts/value.js';
@@ -35,7 +35,7 @@ export interface CollectionProps {
 /** Opens the element that `find` resolves to. */
 function openElement(
   { owner, opened }: CollectionProps,
-  find: () => Promise<ElementJson | undefined>,
+  find: () => Promise<StoredElement | undefined>,
 ): Promise<void> {
   return owner.action.attempt(async () => {
     const { collection } = opened;
@@ -44,13 +44,15 @@ function openElement(
       throw new Error(
         `The ${COLLECTIONS[collection.type].title} has no such ${COLLECTIONS[collection.type].one}.`,
       );
-    opened.element.value = await OpenedElement.open(collection, element);
+    const showsTtl = collection.type === 'hash' && owner.needs('hpttl').disabled !== true;
+    const expiresAtMs = showsTtl ? await collection.readFieldExpiry(element.name) : undefined;
+    opened.element.value = new OpenedElement(collection, element, expiresAtMs);
     return '';
   });
 }
 
 function Toolbar(props: CollectionProps) {
-  const { opened } = props;
+  const { owner, opened } = props;
   const { collection, isReverse } = opened;
   const { one } = COLLECTIONS[collection.type];
   const orders = ORDERS[collection.type];
@@ -92,6 +94,7 @@ function Toolbar(props: CollectionProps) {
       <button
         type="button"
         class="end"
+        {...owner.needs(...ELEMENT_COMMANDS[collection.type].add)}
         onClick={() => {
           opened.element.value = new OpenedElement(collection);
         }}
@@ -138,7 +141,12 @@ function Elements(props: CollectionProps) {
           {elements.map((element, index) => (
             <tr key={index}>
               <td>
-                <button type="button" onClick={() => void openElement(props, () => Promise.resolve(element))}>
+                <button
+                  type="button"
+                  onClick={() =>
+                    void openElement(props, () => collection.complete(element, props.opened.version))
+                  }
+                >
                   {element.name === '' ? <em>empty</em> : shorten(visibleKey(element.name))}
                 </button>
               </td>

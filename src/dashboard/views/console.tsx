@@ -88,6 +88,11 @@ export function ConsoleView() {
       {(bucket) => (
         <section class="card console stack">
           <Log />
+          {transaction.value !== undefined && transaction.value.bucket.name !== bucket.name && (
+            <p class="waiting" role="status">
+              The transaction runs in bucket {transaction.value.bucket.name}, where it began. DISCARD ends it.
+            </p>
+          )}
           <Prompt bucket={bucket} />
         </section>
       )}

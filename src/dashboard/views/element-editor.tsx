@@ -4,10 +4,11 @@ import type { ElementJson } from '../../api/status/key-details.js';
 import { shorten, visibleKey } from '../bytes.js';
 import { COLLECTIONS, type CollectionKind } from '../collection.js';
 import type { OpenedCollection } from '../opened-collection.js';
-import type { OpenedElement } from '../opened-element.js';
+import { ELEMENT_COMMANDS, type ElementConflict, type OpenedElement } from '../opened-element.js';
 import type { OpenedKey } from '../opened-key.js';
+import { StoredNow } from '../parts/conflict.js';
 import { DeleteButton, TextField } from '../parts/controls.js';
-import { ValueField, ValueText } from '../parts/value.js';
+import { formatTtl, ValueField, ValueText } from '../parts/value.js';
 
 /** Shows an element that cannot be edited: a stream entry, which is immutable, or a value that is too long. */
 function ReadOnly({ value, fields = [], fieldCount = 0 }: ElementJson) {
@@ -40,6 +41,22 @@ function ReadOnly({ value, fields = [], fieldCount = 0 }: ElementJson) {
         <p class="muted">{fieldCount - fields.length} more fields are not shown.</p>
       )}
     </div>
+  );
+}
+
+function OtherElement({ type, name, stored }: ElementConflict & { readonly type: CollectionKind }) {
+  const label = `${type === 'list' ? 'Index' : `The ${COLLECTIONS[type].one}`} ${shorten(visibleKey(name), 80)}`;
+  if (stored === undefined)
+    return (
+      <StoredNow hint={type === 'list' ? '' : 'Saving again adds it.'}>{label} no longer exists.</StoredNow>
+    );
+  if (stored.value === undefined) return <StoredNow hint="Saving again keeps it.">{label} exists.</StoredNow>;
+  return (
+    <StoredNow
+      hint={`${label} has this ${type === 'zset' ? 'score' : 'value'}. The next save or deletion replaces it.`}
+    >
+      <ValueText preview={stored.value} isFormatted />
+    </StoredNow>
   );
 }
 
@@ -83,6 +100,9 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
   const isBusy = owner.action.isBusy.value;
   const isInvalid = element.draft !== undefined && element.draft.bytes.value === undefined;
   const isPush = type === 'list' && name === undefined;
+  const { expiresAtMs, conflict } = element;
+  const { add, save, remove } = ELEMENT_COMMANDS[type];
+  const saveCommands = name === undefined ? add : [...save, ...(element.isRenamed ? remove : [])];
   const close = (): void => {
     opened.element.value = undefined;
   };
@@ -95,7 +115,7 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
       aria-label="Element"
       onSubmit={(event) => {
         event.preventDefault();
-        void change('Saved.', () => element.save());
+        void change('Saved.', () => element.save(owner.shown));
       }}
     >
       <h3>
@@ -107,10 +127,19 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
           </>
         )}
       </h3>
+      {expiresAtMs !== undefined && (
+        <p class="muted facts">This field expires in {formatTtl({ expiresAtMs })}. Saving keeps that time.</p>
+      )}
+      {conflict.value !== undefined && <OtherElement type={type} {...conflict.value} />}
       <Inputs type={type} element={element} />
       <div class="actions">
         {(name === undefined || element.draft !== undefined) && (
-          <button type="submit" class="primary" disabled={isBusy || isInvalid}>
+          <button
+            type="submit"
+            class="primary"
+            disabled={isBusy || isInvalid}
+            {...owner.needs(...saveCommands)}
+          >
             {isPush ? 'Append' : 'Save'}
           </button>
         )}
@@ -118,7 +147,8 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
           <button
             type="button"
             disabled={isBusy || isInvalid}
-            onClick={() => void change('Saved.', () => element.save(true))}
+            {...owner.needs('lpush')}
+            onClick={() => void change('Saved.', () => element.save(owner.shown, true))}
           >
             Prepend
           </button>
@@ -131,7 +161,8 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
             key={visibleKey(name)}
             label={`Delete ${one}`}
             isBusy={isBusy}
-            onDelete={() => change('Deleted.', () => element.remove())}
+            onDelete={() => change('Deleted.', () => element.remove(owner.shown))}
+            {...owner.needs(...remove)}
           />
         )}
       </div>

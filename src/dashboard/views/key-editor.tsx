@@ -4,10 +4,14 @@ import { useCallback, useEffect, useMemo } from 'preact/hooks';
 import type { JsonBytes } from '../../api/status/key-details.js';
 import type { BucketOverview } from '../../api/status/overview.js';
 import { formatKeyLabel, shorten, toJsonBytes } from '../bytes.js';
-import { areBytesEqual, COLLECTIONS } from '../collection.js';
+import { statusFailure } from '../cluster.js';
+import { areBytesEqual, COLLECTIONS, isCollectionKind } from '../collection.js';
+import type { FetchedValue } from '../keys.js';
 import { OpenedKey, type StringContent } from '../opened-key.js';
+import { StoredNow } from '../parts/conflict.js';
 import { Alert, DeleteButton, FollowSwitch, TextField } from '../parts/controls.js';
 import { formatKeySize, formatTtl, TypeBadge, ValueField, ValueText } from '../parts/value.js';
+import { rightsDigest } from '../rights.js';
 import { updateSelection } from '../route.js';
 import { OwnedKeyNotice } from '../structures/notices.js';
 import { CollectionView } from './collection.js';
@@ -62,7 +66,12 @@ function NewKey({ opened }: KeyProps) {
 
 function DeleteKey({ opened }: KeyProps) {
   return (
-    <DeleteButton label="Delete key" isBusy={opened.action.isBusy.value} onDelete={() => opened.remove()} />
+    <DeleteButton
+      label="Delete key"
+      isBusy={opened.action.isBusy.value}
+      onDelete={() => opened.remove()}
+      {...opened.needs('del')}
+    />
   );
 }
 
@@ -85,7 +94,11 @@ function KeyActions({ opened }: KeyProps) {
       }}
     >
       <TextField label="Time to live" text={opened.ttl} placeholder="such as 15m" title={TTL_HINT} />
-      <button type="submit" disabled={opened.action.isBusy.value || opened.ttl.value.trim() === ''}>
+      <button
+        type="submit"
+        disabled={opened.action.isBusy.value || opened.ttl.value.trim() === ''}
+        {...opened.needs('pexpire')}
+      >
         Set
       </button>
       <DeleteKey opened={opened} />
@@ -99,21 +112,43 @@ function decodeStart(start: Uint8Array): JsonBytes {
   return candidates.find((one) => typeof one === 'string') ?? toJsonBytes(start);
 }
 
+/** Shows a value that has been fetched, or else its start. */
+function StoredText({ bytes, start = new Uint8Array(), sizeBytes }: FetchedValue) {
+  return (
+    <ValueText
+      preview={{ start: bytes === undefined ? decodeStart(start) : toJsonBytes(bytes), sizeBytes }}
+      isFormatted
+    />
+  );
+}
+
+function OtherValue({ opened, stored }: KeyProps & Pick<StringContent, 'stored'>) {
+  const type = opened.metadata.value?.type;
+  if (stored !== undefined)
+    return (
+      <StoredNow hint="Saving again replaces this with your text.">
+        <StoredText {...stored} />
+      </StoredNow>
+    );
+  if (isCollectionKind(type))
+    return (
+      <StoredNow hint="Your text cannot be saved over it.">The key is a {COLLECTIONS[type].title}.</StoredNow>
+    );
+  return <StoredNow hint="Saving again creates it with your text.">The key no longer exists.</StoredNow>;
+}
+
 function StringView({ opened, content }: KeyProps & { readonly content: StringContent }) {
-  const { stored, draft } = content;
+  const { stored, draft, isConflict = false } = content;
   const isBusy = opened.action.isBusy.value;
-  if (stored !== undefined && stored.bytes === undefined)
+  if (stored !== undefined && stored.bytes === undefined && !isConflict)
     return (
       <>
         <div class="preview">
-          <ValueText
-            preview={{ start: decodeStart(stored.start ?? new Uint8Array()), sizeBytes: stored.sizeBytes }}
-            isFormatted
-          />
+          <StoredText {...stored} />
         </div>
         <div class="actions">
           {stored.sizeBytes <= MAX_EDITED_BYTES && (
-            <button type="button" disabled={isBusy} onClick={() => void opened.readWhole()}>
+            <button type="button" disabled={isBusy} onClick={() => void opened.reopen({ isWhole: true })}>
               Show the whole value
             </button>
           )}
@@ -131,7 +166,8 @@ function StringView({ opened, content }: KeyProps & { readonly content: StringCo
         void opened.saveString(content);
       }}
     >
-      <ValueField label="Value" draft={draft} rows={14} />
+      {isConflict && <OtherValue opened={opened} stored={stored} />}
+      <ValueField label="Value" draft={draft} rows={isConflict ? 7 : 14} />
       <TextField
         label="Time to live"
         text={opened.ttl}
@@ -139,9 +175,19 @@ function StringView({ opened, content }: KeyProps & { readonly content: StringCo
         title={TTL_HINT}
       />
       <div class="actions">
-        <button type="submit" class="primary" disabled={isBusy || draft.bytes.value === undefined}>
+        <button
+          type="submit"
+          class="primary"
+          disabled={isBusy || draft.bytes.value === undefined}
+          {...opened.needs('set')}
+        >
           Save
         </button>
+        {isConflict && (
+          <button type="button" disabled={isBusy} onClick={() => void opened.reopen()}>
+            Discard my text
+          </button>
+        )}
         {stored !== undefined && <Download opened={opened} />}
         {stored !== undefined && <DeleteKey opened={opened} />}
       </div>
@@ -181,10 +227,15 @@ export function KeyEditor({ bucket, name, onChange }: EditorProps) {
   useEffect(() => {
     opened.onChange = () => onChange(opened.name);
   }, [onChange]);
+  const isReachable = statusFailure.value === undefined;
   useEffect(() => {
-    void opened.read();
-    return () => opened.close();
-  }, []);
+    void opened.read({ edits: 'keep' });
+  }, [rightsDigest.value]);
+  useEffect(() => {
+    if (isReachable && (opened.readFailure.value !== '' || opened.content.value.is === 'failed'))
+      void opened.refresh();
+  }, [isReachable]);
+  useEffect(() => () => opened.close(), []);
   // The key is followed as a prefix, so changes of longer keys with that prefix are filtered out.
   const refresh = useCallback(async (keys: readonly JsonBytes[] | undefined) => {
     if (keys?.some((key) => areBytesEqual(key, opened.name)) !== false) await opened.refresh();
@@ -212,6 +263,7 @@ export function KeyEditor({ bucket, name, onChange }: EditorProps) {
       <p role="status" class={isFailure ? 'failure' : 'good'}>
         {text}
       </p>
+      <Alert message={opened.readFailure.value} />
       <KeyContent opened={opened} />
     </section>
   );

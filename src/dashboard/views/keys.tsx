@@ -8,6 +8,7 @@ import { KeySearch } from '../key-search.js';
 import { BucketSelect } from '../parts/bucket-select.js';
 import { Checkbox, FollowSwitch } from '../parts/controls.js';
 import { formatKeySize, TypeBadge } from '../parts/value.js';
+import { rightsDigest } from '../rights.js';
 import { route, updateSelection } from '../route.js';
 import { KeyEditor } from './key-editor.js';
 import { Breadcrumbs, KeyList } from './key-list.js';
@@ -77,7 +78,7 @@ function Browser({ bucket }: { readonly bucket: BucketOverview }) {
   const isFollowing = useSignal(false);
   const search = useMemo(
     () => new KeySearch(bucket, parseKey(prefix), isFolded.value),
-    [prefix, isFolded.value],
+    [prefix, isFolded.value, rightsDigest.value],
   );
   const update = useCallback((keys: readonly JsonBytes[] | undefined) => search.update(keys), [search]);
   const list = useRef<HTMLElement>(null);

@@ -1,10 +1,10 @@
 /** The login form. The password is kept only in the page's memory. */
 import { useSignal } from '@preact/signals';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { getErrorMessage, logInUser, RequestFailure } from '../http.js';
+import { getErrorMessage, hasStatus, isLoginNeeded, isLoginOptional, logInUser } from '../http.js';
 
 function explain(error: unknown): string {
-  if (error instanceof RequestFailure && error.status === 401) return 'The name or the password is wrong.';
+  if (hasStatus(error, 401)) return 'The name or the password is wrong.';
   return `${getErrorMessage(error)}.`;
 }
 
@@ -69,6 +69,17 @@ export function LoginView() {
       <button type="submit" class="primary" disabled={isBusy.value}>
         Log in
       </button>
+      {isLoginOptional.value && (
+        <button
+          type="button"
+          class="quiet"
+          onClick={() => {
+            isLoginNeeded.value = false;
+          }}
+        >
+          Continue without a login
+        </button>
+      )}
     </form>
   );
 }

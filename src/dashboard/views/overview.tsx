@@ -14,6 +14,7 @@ import { Chart } from '../parts/chart.js';
 import { Notice, WithCommands } from '../parts/notice.js';
 import { ProgressBar } from '../parts/progress.js';
 import { chooseHue, Ring } from '../parts/ring.js';
+import { mayReadBucket } from '../rights.js';
 import { DeadJobsNotice } from '../structures/notices.js';
 import { StructureSummaries } from '../structures/summaries.js';
 
@@ -255,7 +256,8 @@ export function OverviewView() {
   if (value === undefined) return null;
   const orderedBuckets = value.buckets
     .filter(isOrdered)
-    .map(({ name }) => name);
+    .map(({ name }) => name)
+    .filter(mayReadBucket);
   // The ring of a directory would always show the same: one node leads the only group.
   const isSingle = value.nodes.length === 1 && value.groups.filter(({ slots }) => slots > 0).length === 1;
   return (

@@ -1,4 +1,5 @@
 /** The dashboard's views of data in a real browser: every type of key, a BullMQ queue at work, the console and the slow log. */
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
@@ -7,7 +8,8 @@ import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-p
 import { waitFor } from '../../../bench/support/wait.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { RespClient } from '../../../src/client/transport/resp-client.js';
-import { launchBrowser } from '../../support/processes/browser.js';
+import { quoin } from '../../cli/memory-io.js';
+import { collectIssues, launchBrowser } from '../../support/processes/browser.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -48,6 +50,23 @@ async function visit(fragment: string): Promise<void> {
 
 const openKey = (key: string): Promise<void> => visit(`keys/default?key=${encodeURIComponent(key)}`);
 
+const valueField = (): Locator => page.getByLabel('Value', { exact: true });
+const storedNow = (): Locator => page.getByRole('region', { name: 'Stored now' });
+const see = (text: string): Promise<void> => page.getByText(text).first().waitFor();
+const CONFLICT = 'Another client has changed this key';
+
+/** Another client runs the command just before the page's next write of elements reaches the node. */
+async function interfere(...command: string[]): Promise<void> {
+  await page.route(
+    /\/v1\/elements\/default\?version=/,
+    async (route) => {
+      await redis.command(...command);
+      await route.continue();
+    },
+    { times: 1 },
+  );
+}
+
 async function createBucket(name: string, keys = 'spread'): Promise<number> {
   const response = await fetch(`http://${fleet.node('n1').http}/v1/buckets`, {
     method: 'POST',
@@ -72,11 +91,7 @@ beforeAll(async () => {
   redis = await RespClient.connect({ ...splitAddress(fleet.node('n1').resp), timeoutMs: TIMEOUT_MS });
   page = await browser.newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
-  page.on('pageerror', (error) => issues.push(error.message));
-  page.on('console', (message) => {
-    if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-      issues.push(message.text());
-  });
+  collectIssues(page, issues);
 }, 600_000);
 
 afterEach(async () => {
@@ -195,6 +210,102 @@ test('the selected list element is deleted, and an edit is rejected if the list 
   expect(await read('LRANGE', 'list', '0', '-1')).toBe(`${HTML},b`);
 });
 
+test('a field that changes while it is saved is shown next to the typed value, and keeps its TTL', async () => {
+  await redis.command('HSET', 'item', 'stock', '10', 'views', '0');
+  await redis.command('HEXPIRE', 'item', '7300', 'FIELDS', '1', 'stock');
+  await openKey('item');
+  await button('stock', editor()).click();
+  await see('This field expires in 2 h');
+  await valueField().fill('50');
+  await interfere('HINCRBY', 'item', 'stock', '1');
+  await button('Save').click();
+  await storedNow().getByText('11').waitFor();
+  expect([await valueField().inputValue(), await read('HGET', 'item', 'stock')]).toEqual(['50', '11']);
+  // A change of another field is no conflict.
+  await interfere('HINCRBY', 'item', 'views', '1');
+  await finish('Save');
+  expect(await read('HMGET', 'item', 'stock', 'views')).toBe('50,1');
+  expect(Number(await read('HTTL', 'item', 'FIELDS', '1', 'stock'))).toBeGreaterThan(3600);
+});
+
+test('a field or a hash that has changed is not deleted, and an expired hash is not created again', async () => {
+  await redis.command('HSET', 'cart', 'tea', '1');
+  await redis.command('EXPIRE', 'cart', '3600');
+  await openKey('cart');
+  await button('tea', editor()).click();
+  await button('Delete field').click();
+  await redis.command('HINCRBY', 'cart', 'tea', '1');
+  await button('Delete permanently').click();
+  await storedNow().getByText('2', { exact: true }).waitFor();
+  await see(CONFLICT);
+  await button('Cancel').click();
+  await redis.command('HSET', 'cart', 'milk', '1');
+  await button('Delete key').click();
+  await button('Delete permanently').click();
+  await button('milk', editor()).waitFor();
+  expect(await read('HMGET', 'cart', 'tea', 'milk')).toBe('2,1');
+
+  await button('Add field').click();
+  await page.getByLabel('Field', { exact: true }).fill('sugar');
+  await redis.command('PEXPIREAT', 'cart', '1');
+  await button('Save').click();
+  await see('This key has expired or been deleted');
+  expect(await read('EXISTS', 'cart')).toBe('0');
+});
+
+test('a score that the page has not shown is overwritten neither by an edit nor by a new member', async () => {
+  await redis.command('ZADD', 'ranks', '10', 'ada', '20', 'bob');
+  await openKey('ranks');
+  await button('ada', editor()).click();
+  await page.getByLabel('Score').fill('50');
+  await redis.command('ZINCRBY', 'ranks', '1', 'ada');
+  await button('Save').click();
+  await storedNow().getByText('11').waitFor();
+  await button('Add member').click();
+  await page.getByLabel('Member', { exact: true }).fill('bob');
+  await button('Save').click();
+  await see('This name already exists');
+  await storedNow().getByText('20').waitFor();
+  expect(await read('ZMSCORE', 'ranks', 'ada', 'bob')).toBe('11,20');
+});
+
+test('the typed text survives a conflict and a loss of the network', async () => {
+  await redis.command('SET', 'note', 'first');
+  await openKey('note');
+  await valueField().fill('mine');
+  await redis.command('SET', 'note', 'theirs');
+  // The network fails when the page wants to read the other value.
+  await page.route(
+    '**/v1/kv/default/note*',
+    async (route) => {
+      await page.route('**/v1/describe/*', (read) => read.abort());
+      await route.continue();
+    },
+    { times: 1 },
+  );
+  await button('Save').click();
+  await editor().getByText('the node does not answer').waitFor();
+  await see(CONFLICT);
+  await page.unrouteAll();
+  await button('Save').click();
+  await storedNow().getByText('theirs').waitFor();
+  expect([await valueField().inputValue(), await read('GET', 'note')]).toEqual(['mine', 'theirs']);
+  await button('Save').click();
+  await see('Saved.');
+  expect([await storedNow().count(), await read('GET', 'note')]).toEqual([0, 'mine']);
+});
+
+test('a double click on a delete button only asks for the confirmation', async () => {
+  await redis.command('HSET', 'kept', 'field', '1');
+  await openKey('kept');
+  await button('field', editor()).click();
+  for (const name of ['Delete field', 'Delete key']) {
+    await button(name).dblclick();
+    await button('Keep').click();
+  }
+  expect(await read('HGET', 'kept', 'field')).toBe('1');
+});
+
 test('members of sets and sorted sets are found and edited', async () => {
   await redis.command('SADD', 'set', HTML);
   await openKey('set');
@@ -274,10 +385,24 @@ test('the console runs commands and transactions, and the slow log lists them', 
   await send('MULTI', 'OK');
   await send(`SET typed "${HTML}"`, 'QUEUED');
   expect(await read('QUOIN.READ', 'used', 'typed')).toBe('null');
+  await page.getByLabel('Bucket').selectOption('default');
+  await see('The transaction runs in bucket used');
   await send('EXEC', '1) OK');
+  await send('SELECT used', 'OK');
   await send('GET typed', `"${HTML}"`);
   await send(`ECHO '${HTML}'`, `"${HTML}"`);
   expect(await read('QUOIN.READ', 'used', 'typed')).toBe(HTML);
   await page.getByRole('link', { name: 'Slow log' }).click();
   await page.getByRole('cell', { name: `echo "${HTML}"` }).waitFor();
+});
+
+test('after an interrupted restore, the overview names the bucket and the remedy', async () => {
+  const variables = { QUOIN_URL: `redis://${fleet.node('n1').resp}` };
+  const file = join(fleet.directory, 'used.backup');
+  expect((await quoin(['backup', file, '--bucket', 'used'], variables)).code).toBe(0);
+  await quoin(['restore', '-', '--bucket', 'used=empty'], variables, readFileSync(file).subarray(0, -10));
+  await visit('overview');
+  const notice = page.getByRole('alert');
+  await notice.getByText('quoin restore --abandon --bucket empty --keep').waitFor();
+  expect(await notice.innerText()).toContain('Currently empty is partly restored;');
 });

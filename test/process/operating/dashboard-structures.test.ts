@@ -11,7 +11,7 @@ import {
   openMails,
   openTickets,
 } from '../../cli/structures/help-desk.js';
-import { launchBrowser } from '../../support/processes/browser.js';
+import { collectIssues, launchBrowser } from '../../support/processes/browser.js';
 import { Fleet, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { beforeAllWithReleasedClient } from '../../support/released-client.js';
 import { requireTools } from '../../support/tools.js';
@@ -55,13 +55,9 @@ beforeAll(async () => {
   // A page from plain HTTP lacks this function, except on loopback.
   await page.addInitScript('delete Crypto.prototype.randomUUID');
   page.on('request', (request) => {
-    if (!request.url().includes('/v1/cluster')) dataRequests.push(request.url());
+    if (!/\/v1\/(cluster|rights)/.test(request.url())) dataRequests.push(request.url());
   });
-  page.on('pageerror', (error) => issues.push(error.message));
-  page.on('console', (message) => {
-    if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-      issues.push(message.text());
-  });
+  collectIssues(page, issues);
 }, 600_000);
 
 afterEach(async () => {
@@ -92,11 +88,28 @@ test('table rows are paged by key or by index, and rendered as plain text', asyn
   await press('Show');
   await page.getByLabel('Last first').check();
   await expectIds(120, 40, -3);
+  await page.reload();
+  await expectIds(120, 40, -3);
+  expect(await page.getByLabel('Equal to').inputValue()).toBe('closed');
   await press('117');
   await see('"email": "user117@example.com"');
   await visit('tables/default?name=tickets.v-2');
   await findRow(`owner part ${SHOWN_TEXT}`).waitFor();
   await findRow(`ä: # 1 ${SHOWN_TEXT}`).waitFor();
+});
+
+test('a long row can be seen whole, and a wrong search is explained in the words of the page', async () => {
+  const tickets = openTickets(client.bucket());
+  const subject = `${'x'.repeat(70_000)} the end`;
+  await tickets.set({ id: 500, status: 'long', email: 'long@example.com', subject, tags: [] });
+  onTestFinished(async () => void (await tickets.delete(500)));
+  await visit('tables/default?name=tickets&equal=500');
+  await press('500');
+  await page.getByRole('button', { name: /^Show all/ }).click();
+  await see('x the end');
+  await page.getByLabel('Equal to').fill('[1, 2]');
+  await press('Show');
+  await see('Check “Equal to”. A search takes at most one value for each field of the order (id)');
 });
 
 test('keys of tables and queues are readable, and change only after a confirmed warning', async () => {

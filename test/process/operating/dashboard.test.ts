@@ -2,7 +2,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { quoin } from '../../cli/memory-io.js';
-import { launchBrowser } from '../../support/processes/browser.js';
+import { collectIssues, launchBrowser } from '../../support/processes/browser.js';
 import { Fleet, SLOW_ELECTIONS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -33,12 +33,7 @@ beforeAll(async () => {
   [fleet, browser] = await Promise.all([Fleet.start({ cluster: SLOW_ELECTIONS }), launchBrowser()]);
   page = await browser.newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
-  page.on('pageerror', (error) => issues.push(error.message));
-  page.on('console', (message) => {
-    // A refused request is not a fault of the page.
-    if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-      issues.push(message.text());
-  });
+  collectIssues(page, issues);
   page.on('request', (request) => {
     const { protocol, host } = new URL(request.url());
     if (protocol !== 'data:' && protocol !== 'blob:') hosts.add(host);
@@ -101,6 +96,8 @@ test('saving a key does not overwrite a concurrent write', async () => {
 });
 
 test('users log in, and see only what their ACL allows', async () => {
+  // The last test needs n3 to lead, and cannot ask without a login.
+  await fleet.untilPreferredLeaders();
   await command(['user', 'add', 'reader', '+@read', '~*', '--password-file', '-'], PASSWORD);
   await command(['user', 'add', 'admin', '--admin', '--password-file', '-'], PASSWORD);
   await command(['user', 'remove', 'default']);
@@ -112,9 +109,8 @@ test('users log in, and see only what their ACL allows', async () => {
   await page.getByRole('button', { name: 'Log in' }).click();
   await page.getByRole('searchbox').fill('other');
   await page.getByRole('button', { name: 'other' }).click();
-  await page.getByLabel('Value', { exact: true }).fill('2');
-  await page.getByRole('button', { name: 'Save' }).click();
-  await page.getByRole('status').filter({ hasText: 'reader' }).waitFor();
+  for (const name of ['Save', 'Delete key'])
+    expect(await page.getByRole('button', { name }).isDisabled(), name).toBe(true);
   await page.getByRole('link', { name: 'Console' }).click();
   await page.getByLabel('Command').fill('DEL other');
   await page.keyboard.press('Enter');
@@ -133,6 +129,7 @@ test('a dead node is shown as down, and the page survives the death of its own n
   await page.getByText('n3 is down').first().waitFor();
   await page.getByText('Start a node again').first().waitFor();
   await page.getByText('n3 (down)').first().waitFor();
+  await page.getByText(/Last leader change: .* from n3 to .* because n3 had stopped/).waitFor();
   await fleet.kill('n1');
   await page.getByText('n1 does not answer').waitFor();
   expect(await page.getByRole('link', { name: 'n2' }).getAttribute('href')).toContain(fleet.node('n2').http);
