@@ -121,10 +121,11 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
   });
 
   test('is read key by key while a cluster of 0.9 is held below level 5', async () => {
+    const read = () => users.index('byEmail').get('a@x');
+    await read();
     vi.spyOn(bucket as StructureBucket, 'runCommand').mockRejectedValueOnce(
       new QuoinError('LEVEL_TOO_LOW', 'the command needs level 5'),
     );
-    const read = () => users.index('byEmail').get('a@x');
     expect(await listCommands(read, toUser('a'))).toEqual(['quoin.get', 'quoin.get']);
     expect(await listCommands(read, toUser('a'))).toEqual([READ_INDEX]);
   });
