@@ -7,12 +7,13 @@
  * with marks for the lost records. Those marks protect the copy from then on, also after a restart.
  *
  * Invariants:
- * - the snapshot is decided only after the file is durable, or the operator has accepted its failure;
+ * - the snapshot is decided only after these slots have passed the gate (`gate.ts`);
  * - a member of a `primary` log first applies the rest of its log, since a restart has left it at its last checkpoint. A member of
  *   another log cannot tell which of these entries were committed, and applies them to the file alone (`replaced-state.ts`).
  */
 import { invariant } from '../../../base/errors.js';
 import type { SnapshotSlots } from '../transfer/snapshot-slots.js';
+import { SetAsideGate } from './gate.js';
 import type { KeptCopy, SetAsideCause, SetAsideFile, SetAsideRequest } from './types.js';
 
 /** The state that a snapshot replaces. */
@@ -43,10 +44,8 @@ export class LastCopy {
   readonly #appliedIndex: number;
   #phase: 'waiting' | 'applying' | 'outdated' | 'copying' = 'waiting';
   #cause: SetAsideCause | undefined;
-  #file: SetAsideFile | undefined;
+  #gate: SetAsideGate | undefined;
   readonly #slotsWithLosses = new Set<number>();
-  /** Is set when the file has failed. */
-  kept: KeptCopy | undefined;
 
   constructor(options: LastCopyOptions) {
     this.#options = options;
@@ -67,13 +66,12 @@ export class LastCopy {
   /** Whether the state may be given up, once all slots are fetched that another member could send. */
   get isSafe(): boolean {
     if (this.#phase === 'waiting') return this.#findCause() === undefined;
-    if (this.#file?.hasFailed === true) return this.kept?.isLossAccepted === true;
-    return this.#phase === 'copying' && this.#file?.isOver !== false;
+    return this.#gate?.isOpen === true;
   }
 
-  /** Whether the snapshot must be cancelled, because the file has failed. */
-  get hasFailed(): boolean {
-    return this.kept !== undefined && !this.isSafe;
+  /** Is set when the snapshot must be cancelled, because the file has failed. */
+  get keptCopy(): KeptCopy | undefined {
+    return this.#gate?.keptCopy;
   }
 
   /** Called when the snapshot marks records of a slot as lost that are not damaged here. */
@@ -94,8 +92,7 @@ export class LastCopy {
   /** Does the work of one loop iteration, once the snapshot is fetched. `reservedBytes` is the space that its installation needs. */
   advance(reservedBytes: number): void {
     if (this.#phase === 'waiting' || this.#phase === 'applying') this.#begin(reservedBytes);
-    this.#file?.advance();
-    if (this.#file?.hasFailed === true) this.kept ??= this.#file.beginWait();
+    this.#gate?.advance();
   }
 
   #begin(reservedBytes: number): void {
@@ -109,14 +106,8 @@ export class LastCopy {
         cause === 'failover' ? state.listHeldSlots().filter((slot) => !slots.isEqual(slot)) : [];
       this.#phase = 'copying';
       this.#cause = cause;
-      this.#file = state.setAside(
-        [...new Set([...slots.wanted.keys(), ...this.#slotsWithLosses, ...differing])],
-        {
-          cause,
-          reservedBytes,
-          wake,
-        },
-      );
+      const erased = new Set([...slots.wanted.keys(), ...this.#slotsWithLosses, ...differing]);
+      this.#gate = new SetAsideGate(state.setAside([...erased], { cause, reservedBytes, wake }));
     }
   }
 
@@ -125,10 +116,10 @@ export class LastCopy {
     invariant(this.isSafe, 'a state is given up only after its last copies are set aside');
     // Without a spool the fetch goes on meanwhile, and may have found the slots.
     if (this.#cause === 'damage' && !this.#hasDamagedSlots) this.cancel();
-    else this.#file?.keep();
+    else this.#gate?.pass();
   }
 
   cancel(): void {
-    this.#file?.remove();
+    this.#gate?.cancel();
   }
 }

@@ -8,7 +8,7 @@
  * Both rest on the word of the target's primary. If that is replaced during a migration which this primary has inherited, its successor
  * may have imported the offers of an earlier primary here.
  *
- * Invariant: any other slot is forgotten only after its file is durable, or the operator has accepted the file's failure.
+ * Invariant: any other slot is forgotten only after it has passed the gate (`gate.ts`).
  */
 import { invariant } from '../../../base/errors.js';
 import type { SlotMigration } from '../../../cluster/map.js';
@@ -17,32 +17,20 @@ import { isLaterAppointment } from '../../../protocol/primary/appointment.js';
 import type { TransferMachine } from '../../../store/machine/roles.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 import type { ReplicaView } from '../replica/replica-view.js';
-import type { ReplacedState } from './last-copy.js';
-import type { KeptCopy, SetAsideFile } from './types.js';
-
-const RETRY_MS = 10_000;
-
-interface Attempt {
-  readonly file: SetAsideFile | undefined;
-  readonly slots: readonly MigratingSlot[];
-  readonly bucketIds: readonly number[];
-}
+import type { SetAsideAttempts } from './attempts.js';
 
 export class UnsentSlots {
   readonly #replica: ReplicaView<TransferMachine>;
-  readonly #state: Pick<ReplacedState, 'setAside'>;
+  readonly #attempts: SetAsideAttempts;
   #unsent = new Set<number>();
   /** The migrations for which a replaced primary of this shard may have made offers. */
   #inherited: readonly SlotMigration[] = [];
   /** The node that has last spoken for each target. */
   readonly #targetPrimaries = new Map<number, NodeId>();
-  #attempt: Attempt | undefined;
-  #kept: KeptCopy | undefined;
-  #nextAttemptMs = 0;
 
-  constructor(replica: ReplicaView<TransferMachine>, state: Pick<ReplacedState, 'setAside'>) {
+  constructor(replica: ReplicaView<TransferMachine>, attempts: SetAsideAttempts) {
     this.#replica = replica;
-    this.#state = state;
+    this.#attempts = attempts;
   }
 
   /** Called when an appointed primary begins a term. `previousTerm` is that of the last entry which it has inherited. */
@@ -77,49 +65,26 @@ export class UnsentSlots {
 
   /** Returns those of the slots that may be forgotten now. If that is not all, it begins a file. */
   selectForgettable(slots: readonly MigratingSlot[]): MigratingSlot[] {
-    if (this.#attempt === undefined && slots.some(({ slot }) => this.#unsent.has(slot))) this.#begin();
+    if (slots.some(({ slot }) => this.#unsent.has(slot))) this.#begin();
     return slots.filter(({ slot }) => !this.#unsent.has(slot));
   }
 
   #begin(): void {
-    const { host, machine, leading } = this.#replica;
+    const { machine, leading } = this.#replica;
     invariant(leading, 'only a primary decides to forget slots');
-    if (this.#kept?.takeRetry() === false && host.env.clock.monotonicMs() < this.#nextAttemptMs) return;
-    const slots = machine.slotTable.leaving().filter(({ slot }) => this.#unsent.has(slot));
-    const file = this.#state.setAside(
-      slots.map(({ slot }) => slot),
-      { cause: 'resharding', reservedBytes: 0, wake: () => this.#replica.markDirty() },
-    );
-    this.#attempt = { file, slots, bucketIds: [...machine.buckets.keys()] };
-    this.advance();
+    const listUnsent = (): number[] =>
+      machine.slotTable.leaving().flatMap(({ slot }) => (this.#unsent.has(slot) ? slot : []));
+    if (this.#attempts.begin('resharding', listUnsent)) this.advance();
   }
 
   /** Does the work of one loop iteration. */
   advance(): void {
-    const { host, machine, leading } = this.#replica;
-    // Entries are applied meanwhile, but only the removal of a bucket changes a frozen slot.
-    if (!leading || this.#attempt?.bucketIds.some((id) => !machine.buckets.has(id)) === true) this.cancel();
-    if (this.#attempt === undefined) return;
-    const { file, slots } = this.#attempt;
-    file?.advance();
-    if (file?.isOver === false) return;
-    this.#attempt = undefined;
-    if (file?.hasFailed === true && this.#kept?.isLossAccepted !== true) {
-      this.#kept = file.beginWait();
-      this.#nextAttemptMs = host.env.clock.monotonicMs() + RETRY_MS;
-      file.remove();
-      return;
-    }
-    file?.keep();
-    this.release(slots);
-    this.cancel();
+    if (!this.#replica.leading) this.cancel();
+    const slots = this.#attempts.advance();
+    if (slots !== undefined) for (const slot of slots) this.#unsent.delete(slot);
   }
 
-  /** Removes an unfinished file, and ends the wait for the operator. */
   cancel(): void {
-    this.#attempt?.file?.remove();
-    this.#attempt = undefined;
-    this.#kept?.release();
-    this.#kept = undefined;
+    this.#attempts.cancel();
   }
 }

@@ -178,7 +178,7 @@ export class SnapshotDownload {
 
   /** Is set when records could not be set aside, so that the state must stay. */
   get keptCopy(): KeptCopy | undefined {
-    return this.#lastCopy.hasFailed ? this.#lastCopy.kept : undefined;
+    return this.#lastCopy.keptCopy;
   }
 
   /** Whether the state has changed for being set aside, so that the download must begin again. */
@@ -239,7 +239,7 @@ export class SnapshotDownload {
   }
 
   get hasFailed(): boolean {
-    return this.shortage !== undefined || this.#spool?.failure !== undefined || this.#lastCopy.hasFailed;
+    return this.shortage !== undefined || this.#spool?.failure !== undefined || this.keptCopy !== undefined;
   }
 
   get #isFetched(): boolean {
