@@ -348,9 +348,9 @@ export abstract class Replica<Read>
       this.#transfer.consider({ isStateMissing: this.#needsStateFromPeer }, nowMs);
       return;
     }
+    this.#settle(nowMs);
     // A leader that lacks data would take any successor, so a healthy or preferred one gets its chance first.
     this.#transfer.consider(this.#describeHealth(), nowMs);
-    this.#settle(nowMs);
     this.#transfer.consider(this.describeMissingData(nowMs), nowMs);
     this.lead(nowMs);
   }
