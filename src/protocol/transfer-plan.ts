@@ -1,6 +1,6 @@
 /**
- * Decides why a leader transfers leadership, and to which member (Ongaro's thesis, 3.10). `planTransfer` has all rules, and keeps no
- * state. Its callers supply the facts that they know, limit the rate of attempts, and carry out the plan.
+ * Decides why a leader transfers leadership, and to which member (Ongaro's thesis, 3.10). One table has all rules, and this file keeps no
+ * state. Its callers supply the facts, keep the pauses, and carry out the transfer.
  *
  * Invariant: every successor is a follower that responds.
  */
@@ -12,14 +12,11 @@ import type { NodeId } from './log-core.js';
 const MAX_UNCOMMITTED_BYTES = 4 * 1024 * 1024;
 
 /** An operator names the successor, so such a transfer needs no plan. */
-type PlannedReason = Exclude<TransferReason, 'operator'>;
+export type PlannedReason = Exclude<TransferReason, 'operator'>;
 
 /** A fact that is absent does not hold. */
 export interface LeaderFacts {
   readonly isStopping?: boolean;
-  /** Whether the group's next configuration does not have the leader as a voter. */
-  readonly isRemoved?: boolean;
-  readonly isDiskHanging?: boolean;
   readonly isLogReplica?: boolean;
   readonly isStateMissing?: boolean;
   readonly areSlotsMissing?: boolean;
@@ -61,55 +58,61 @@ export interface TransferFacts {
   readonly random: () => number;
 }
 
-export interface TransferPlan {
-  readonly reason: PlannedReason;
-  /** The first one that the protocol accepts takes over. The list is empty if the leader has to wait for a successor. */
-  readonly successors: readonly NodeId[];
-}
-
-/** Returns undefined if no other member would lead better. */
-export function planTransfer(facts: TransferFacts): TransferPlan | undefined {
-  const reason = findTransferReason(facts.leader);
-  if (reason === undefined) return undefined;
-  const successors = SUCCESSOR_RULES[reason](facts);
-  if (successors === undefined) return undefined;
-  invariant(
-    successors.every(({ isActive }) => isActive),
-    'every successor responds',
-  );
-  return { reason, successors: successors.map(({ id }) => id) };
-}
-
-/** Returns the most urgent reason. Without one, a caller need not collect the facts about followers. */
-export function findTransferReason(leader: LeaderFacts): PlannedReason | undefined {
-  if (leader.isStopping) return 'shutdown';
-  if (leader.isRemoved) return 'removed';
-  if (leader.isDiskHanging) return 'disk-hang';
-  if (leader.isLogReplica) return 'log-replica';
-  if (leader.isStateMissing) return 'state-missing';
-  if (leader.areSlotsMissing) return 'slots-missing';
-  if (leader.isDiskFull) return 'disk-full';
-  if (leader.starvation?.shouldHandOver) return 'starved';
-  if (leader.isFarBehind) return 'lagging';
-  // The load would move to the preferred member too, so that member waits until it drops.
-  if (leader.starvation?.followsLead || leader.isServingLongReads) return undefined;
-  return leader.preferred === undefined ? undefined : 'preferred';
-}
-
 type Followers = readonly FollowerFacts[];
 
-const SUCCESSOR_RULES: Readonly<Record<PlannedReason, (facts: TransferFacts) => Followers | undefined>> = {
-  shutdown: chooseBest,
-  removed: chooseBest,
-  'disk-hang': drawLongestLog,
-  'log-replica': chooseBest,
-  'state-missing': drawAny,
-  'slots-missing': drawAny,
-  'disk-full': chooseHealthy,
-  starved: chooseHealthy,
-  lagging: chooseHealthy,
-  preferred: choosePreferred,
+/**
+ * The pause after an attempt. `none`: the leader cannot stay. `growing`: it can still serve, and each attempt blocks its writes.
+ * `fixed`: it cannot serve, and its successor may lack the same data.
+ */
+type TransferPause = 'none' | 'growing' | 'fixed';
+
+interface TransferRule {
+  readonly choose: (facts: TransferFacts) => Followers | undefined;
+  /** Without these two, the core finds the reason and paces its attempts, so that it needs neither a tick nor the disk. */
+  readonly holds?: (leader: LeaderFacts) => boolean | undefined;
+  readonly pause?: TransferPause;
+}
+
+/** The rows are tried in this order. A leader that lacks data would take any successor, so a healthy or preferred one comes first. */
+// biome-ignore format: The rows are aligned as a table.
+const RULES: Readonly<Record<PlannedReason, TransferRule>> = {
+  removed:         { choose: chooseBest },
+  'disk-hang':     { choose: drawLongestLog },
+  shutdown:        { choose: chooseBest,      pause: 'none',    holds: (leader) => leader.isStopping },
+  'disk-full':     { choose: chooseHealthy,   pause: 'growing', holds: (leader) => leader.isDiskFull },
+  starved:         { choose: chooseHealthy,   pause: 'growing', holds: (leader) => leader.starvation?.shouldHandOver },
+  lagging:         { choose: chooseHealthy,   pause: 'growing', holds: (leader) => leader.isFarBehind },
+  preferred:       { choose: choosePreferred, pause: 'growing', holds: shouldReturnLead },
+  'log-replica':   { choose: chooseBest,      pause: 'none',    holds: (leader) => leader.isLogReplica },
+  'state-missing': { choose: drawAny,         pause: 'fixed',   holds: (leader) => leader.isStateMissing },
+  'slots-missing': { choose: drawAny,         pause: 'fixed',   holds: (leader) => leader.areSlotsMissing },
 };
+
+const ROWS = Object.entries(RULES) as readonly [PlannedReason, TransferRule][];
+
+/** Returns the reasons to try, in their order. Reasons with the same pause share it, so only the first of them counts. */
+export function findTransferReasons(leader: LeaderFacts): { reason: PlannedReason; pause: TransferPause }[] {
+  const found: { reason: PlannedReason; pause: TransferPause }[] = [];
+  for (const [reason, { holds, pause }] of ROWS)
+    if (pause !== undefined && holds?.(leader) === true && !found.some((other) => other.pause === pause))
+      found.push({ reason, pause });
+  return found;
+}
+
+/**
+ * The first successor that the protocol accepts takes over. Returns an empty list if the leader has to wait for one, and undefined
+ * if no other member would lead better.
+ */
+export function chooseSuccessors(reason: PlannedReason, facts: TransferFacts): NodeId[] | undefined {
+  const successors = RULES[reason].choose(facts);
+  invariant(successors?.every(({ isActive }) => isActive) !== false, 'every successor responds');
+  return successors?.map(({ id }) => id);
+}
+
+/** A load that follows the lead would move to the preferred member too, so that member waits until it drops. */
+function shouldReturnLead({ preferred, starvation, isServingLongReads }: LeaderFacts): boolean {
+  return preferred !== undefined && !starvation?.followsLead && !isServingLongReads;
+}
 
 /** Returns the active voters with data, the longest log first. Voters that were asked come last, since one may ignore the request. */
 function rankVoters({ followers, tried = [] }: TransferFacts): Followers {

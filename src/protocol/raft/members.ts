@@ -93,13 +93,13 @@ export class MembershipChanger {
   #handOver(jointIndex: number): boolean {
     if (this.#triedToLeaveAt === jointIndex) return false;
     this.#triedToLeaveAt = jointIndex;
-    return this.#transfer.startPlanned({ isRemoved: true }, this.#keepsUp);
+    return this.#transfer.startPlanned('removed', this.#keepsUp);
   }
 
   /** Asks the member with the longest log to campaign, so that the group need not wait an election time-out for the next leader. */
   #leave(): void {
     const state = this.#state;
-    this.#transfer.startPlanned({ isRemoved: true }, this.#keepsUp, (successor) => {
+    this.#transfer.startPlanned('removed', this.#keepsUp, (successor) => {
       state.outbox.send(successor, { kind: 'timeout-now', term: state.term });
       return true;
     });

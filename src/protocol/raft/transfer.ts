@@ -11,7 +11,7 @@
  */
 
 import type { NodeId } from '../log-core.js';
-import { type LeaderFacts, planTransfer } from '../transfer-plan.js';
+import { chooseSuccessors } from '../transfer-plan.js';
 import type { LeaderReads } from './reads.js';
 import type { RaftState } from './state.js';
 
@@ -99,12 +99,12 @@ export class RaftLeadershipTransfer {
   /** Hands over if the others can continue without this node. */
   #handOver(): void {
     if (!this.#state.voters.hasMajority(this.#keepsUp)) return;
-    this.startPlanned({ isDiskHanging: true }, this.#keepsUp);
+    this.startPlanned('disk-hang', this.#keepsUp);
   }
 
   /** Plans a transfer whose cause the core sees by itself, and passes the successor to `begin`. Returns whether it has begun. */
   startPlanned(
-    leader: LeaderFacts,
+    reason: 'removed' | 'disk-hang',
     isActive: (id: NodeId) => boolean,
     begin = (to: NodeId) => this.start(to),
   ): boolean {
@@ -120,9 +120,9 @@ export class RaftLeadershipTransfer {
         isLogReplica: state.isReserve(id),
         isLagging: options.isLagging?.(id) === true,
       }));
-    const plan = planTransfer({ leader, followers, random: options.random });
-    if (plan?.successors[0] === undefined || !begin(plan.successors[0])) return false;
-    options.onTransfer?.(plan.reason, plan.successors[0]);
+    const successor = chooseSuccessors(reason, { leader: {}, followers, random: options.random })?.[0];
+    if (successor === undefined || !begin(successor)) return false;
+    options.onTransfer?.(reason, successor);
     return true;
   }
 

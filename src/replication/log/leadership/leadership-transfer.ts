@@ -1,13 +1,13 @@
-/** Collects the facts about followers for `planTransfer`, carries out its plans at a limited rate, and remembers their reasons. */
+/** Collects the facts about followers for the rules of `transfer-plan.ts`, begins transfers, keeps their pauses, and remembers their reasons. */
 import { LIMITS } from '../../../base/limits.js';
 import type { TransferReason } from '../../../protocol/leader-transfer.js';
 import type { LogCore, NodeId } from '../../../protocol/log-core.js';
 import {
+  chooseSuccessors,
   type FollowerFacts,
-  findTransferReason,
+  findTransferReasons,
   type LeaderFacts,
-  planTransfer,
-  type TransferPlan,
+  type PlannedReason,
 } from '../../../protocol/transfer-plan.js';
 import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import type { ReplicaHost } from '../replica/replica-host.js';
@@ -84,11 +84,10 @@ export class LeadershipTransfer {
 
   /** Begins a transfer if these facts call for one, and an attempt is due. */
   consider(leader: LeaderFacts, nowMs: number): void {
-    const reason = findTransferReason(leader);
-    if (reason === undefined) return;
-    if (reason === 'shutdown' || reason === 'log-replica') this.#transferAtOnce(leader, nowMs);
-    else if (reason === 'state-missing' || reason === 'slots-missing') this.#force(leader, nowMs);
-    else this.#offer(leader, nowMs);
+    for (const { reason, pause } of findTransferReasons(leader))
+      if (pause === 'none') this.#transferAtOnce(reason, leader, nowMs);
+      else if (pause === 'fixed') this.#force(reason, leader, nowMs);
+      else this.#offer(reason, leader, nowMs);
   }
 
   /** Records a transfer that the core has accepted. One that is in progress keeps its first reason. */
@@ -121,15 +120,15 @@ export class LeadershipTransfer {
     return this.#begun !== undefined && this.#begun.atMs > sinceMs ? this.#begun : undefined;
   }
 
-  #transferAtOnce(leader: LeaderFacts, nowMs: number): void {
+  #transferAtOnce(reason: PlannedReason, leader: LeaderFacts, nowMs: number): void {
     const { core } = this.#replica;
     const { term } = core.status();
     const tried = this.#triedAtOnce?.term === term ? this.#triedAtOnce.members : [];
-    const plan = this.#plan(leader, tried, nowMs);
-    const replaces = plan?.reason === 'shutdown' && this.#isNextSuccessorDue(nowMs);
-    const successor = plan?.successors.find((member) => core.transferLeadership(member, nowMs, replaces));
-    if (plan === undefined || successor === undefined) return;
-    this.noteBegun(plan.reason, successor);
+    const successors = this.#choose(reason, leader, tried, nowMs);
+    const replaces = reason === 'shutdown' && this.#isNextSuccessorDue(nowMs);
+    const successor = successors?.find((member) => core.transferLeadership(member, nowMs, replaces));
+    if (successor === undefined) return;
+    this.noteBegun(reason, successor);
     this.#triedAtOnce = { term, members: [...tried.filter((member) => member !== successor), successor] };
     this.#replica.wake();
   }
@@ -143,22 +142,22 @@ export class LeadershipTransfer {
   }
 
   /** Transfers even where operators appoint the primaries, because no request could be served otherwise. */
-  #force(leader: LeaderFacts, nowMs: number): void {
+  #force(reason: PlannedReason, leader: LeaderFacts, nowMs: number): void {
     if (nowMs < this.#nextForcedMs) return;
     this.#nextForcedMs = nowMs + CHECK_INTERVAL_MS;
     this.#nextCheckMs = this.#nextForcedMs;
-    const plan = this.#plan(leader, [], nowMs);
-    if (plan?.successors[0] !== undefined && this.#replica.policy.forceHandOver(plan.successors[0], nowMs))
-      this.noteBegun(plan.reason, plan.successors[0]);
+    const successor = this.#choose(reason, leader, [], nowMs)?.[0];
+    if (successor !== undefined && this.#replica.policy.forceHandOver(successor, nowMs))
+      this.noteBegun(reason, successor);
   }
 
   /** The leader can still serve, so it pauses after failed attempts, which have blocked its writes. */
-  #offer(leader: LeaderFacts, nowMs: number): void {
+  #offer(reason: PlannedReason, leader: LeaderFacts, nowMs: number): void {
     if (nowMs < this.#nextCheckMs) return;
-    const plan = this.#plan(leader, this.#listAttempts(), nowMs);
-    if (plan === undefined) return;
+    const successors = this.#choose(reason, leader, this.#listAttempts(), nowMs);
+    if (successors === undefined) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
-    if (plan.successors[0] !== undefined) this.#attempt(plan.reason, plan.successors[0], nowMs);
+    if (successors[0] !== undefined) this.#attempt(reason, successors[0], nowMs);
   }
 
   #attempt(reason: TransferReason, member: MemberId, nowMs: number): void {
@@ -177,9 +176,15 @@ export class LeadershipTransfer {
     return this.#attempts?.term === this.#replica.core.status().term ? this.#attempts.members : [];
   }
 
-  #plan(leader: LeaderFacts, tried: readonly MemberId[], nowMs: number): TransferPlan | undefined {
+  #choose(
+    reason: PlannedReason,
+    leader: LeaderFacts,
+    tried: readonly MemberId[],
+    nowMs: number,
+  ): MemberId[] | undefined {
     const followers = this.#describeFollowers(leader.preferred, nowMs);
-    return planTransfer({ leader, followers, tried, random: () => this.#replica.host.env.random.float() });
+    const random = (): number => this.#replica.host.env.random.float();
+    return chooseSuccessors(reason, { leader, followers, tried, random });
   }
 
   #describeFollowers(preferred: MemberId | undefined, nowMs: number): FollowerFacts[] {

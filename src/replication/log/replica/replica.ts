@@ -344,18 +344,13 @@ export abstract class Replica<Read>
   }
 
   #tickLeader(nowMs: number): void {
-    if (this.stateMissing) {
-      this.#transfer.consider({ isStateMissing: this.#needsStateFromPeer }, nowMs);
-      return;
-    }
-    this.#settle(nowMs);
-    // A leader that lacks data would take any successor, so a healthy or preferred one gets its chance first.
-    this.#transfer.consider(this.#describeHealth(), nowMs);
-    this.#transfer.consider(this.describeMissingData(nowMs), nowMs);
-    this.lead(nowMs);
+    if (!this.stateMissing) this.#settle(nowMs);
+    this.#transfer.consider(this.#describeLeader(nowMs), nowMs);
+    if (!this.stateMissing) this.lead(nowMs);
   }
 
-  #describeHealth(): LeaderFacts {
+  #describeLeader(nowMs: number): LeaderFacts {
+    if (this.stateMissing) return { isStateMissing: this.#needsStateFromPeer };
     const { self, diskSpace, memberIds } = this.host;
     const preferred = this.policy.prefersFirstMember ? (this.members[0] ?? self) : self;
     return {
@@ -365,6 +360,7 @@ export abstract class Replica<Read>
       isServingLongReads: this.#isHeldByReads,
       preferred: preferred === self ? undefined : memberIds.getMemberId(preferred),
       uncommittedBytes: this.core.uncommittedBytes,
+      ...this.describeMissingData(nowMs),
     };
   }
 
@@ -466,7 +462,7 @@ export abstract class Replica<Read>
     this.#transfer.consider({ isStopping: true }, nowMs);
   }
 
-  /** Makes this node the next primary, as ordered by an operator. Returns false when that is not possible yet. */
+  /** Makes a node the next primary, as ordered by an operator. Returns false when that is not possible yet. */
   appoint(node: NodeId): boolean {
     if (this.#failed) return false;
     let isAppointed = false;

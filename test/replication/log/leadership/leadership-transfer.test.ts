@@ -184,10 +184,7 @@ test.each<Trait>(['silent', 'a log replica', 'lagging'])(
 
 test('a leader that lacks keys asks another member although the preferred one is down', () => {
   const { transfer, askAt } = lead(['silent']);
-  const tick = (nowMs: number): void => {
-    transfer.consider({ preferred: 'n2' }, nowMs);
-    transfer.consider({ isStateMissing: true }, nowMs);
-  };
+  const tick = (nowMs: number): void => transfer.consider({ preferred: 'n2', areSlotsMissing: true }, nowMs);
   expect(askAt([0, 1, CHECK_MS], tick)).toEqual(['n3', '', 'n3']);
 });
 
