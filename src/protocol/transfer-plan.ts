@@ -38,6 +38,7 @@ export interface FollowerFacts {
   readonly matchIndex: number;
   readonly isActive: boolean;
   readonly isVoter: boolean;
+  readonly isLearner?: boolean;
   readonly isLogReplica: boolean;
   readonly isLagging: boolean;
   /** Whether it lags by its own report, because it starves or has no state. */
@@ -128,6 +129,7 @@ function preferUpToDate(followers: Followers): Followers {
 }
 
 function drawOne(followers: Followers, random: () => number): Followers {
+  if (followers.length === 0) return [];
   const index = Math.floor(random() * followers.length);
   return followers.slice(index, index + 1);
 }
@@ -140,14 +142,16 @@ function chooseBest(facts: TransferFacts): Followers {
 function drawLongestLog(facts: TransferFacts): Followers {
   const best = chooseBest(facts);
   const longest = best.filter(({ matchIndex }) => matchIndex === best[0]?.matchIndex);
-  return longest.length === 0 ? [] : drawOne(longest, facts.random);
+  return drawOne(longest, facts.random);
 }
 
 /** The length of a log does not show which member has the data that the leader lacks. */
 function drawAny({ followers, random }: TransferFacts): Followers {
-  const withData = followers.filter(({ isActive, isLogReplica }) => isActive && !isLogReplica);
+  const withData = followers.filter(
+    ({ isActive, isLearner, isLogReplica }) => isActive && !isLearner && !isLogReplica,
+  );
   const voters = withData.filter(({ isVoter }) => isVoter);
-  // Raft refuses a learner. In Mencius no member counts as a voter while the voters change, but any of them can lead.
+  // In Mencius no member counts as a voter while the voters change, but each old or new one can lead.
   return drawOne(preferUpToDate(voters.length > 0 ? voters : withData), random);
 }
 

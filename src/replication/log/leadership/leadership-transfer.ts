@@ -144,11 +144,11 @@ export class LeadershipTransfer {
   /** Transfers even where operators appoint the primaries, because no request could be served otherwise. */
   #force(reason: PlannedReason, leader: LeaderFacts, nowMs: number): void {
     if (nowMs < this.#nextForcedMs) return;
+    const successor = this.#choose(reason, leader, [], nowMs)?.[0];
+    if (successor === undefined) return;
     this.#nextForcedMs = nowMs + CHECK_INTERVAL_MS;
     this.#nextCheckMs = this.#nextForcedMs;
-    const successor = this.#choose(reason, leader, [], nowMs)?.[0];
-    if (successor !== undefined && this.#replica.policy.forceHandOver(successor, nowMs))
-      this.noteBegun(reason, successor);
+    if (this.#replica.policy.forceHandOver(successor, nowMs)) this.noteBegun(reason, successor);
   }
 
   /** The leader can still serve, so it pauses after failed attempts, which have blocked its writes. */
@@ -204,6 +204,7 @@ export class LeadershipTransfer {
         isActive: activePeers.has(id),
         // Mencius reports no match indexes while its voters change.
         isVoter: isInMap && matchIndexes.has(id) && configuration.voters.includes(id),
+        isLearner: configuration.learners.includes(id),
         isLogReplica: replica.isReserve(id),
         isLagging: lag.isLagging(id),
         declinesLead: lag.declinesLead(id),

@@ -45,7 +45,11 @@ function lead(traits: readonly Trait[] = [], areBoth = false) {
     commitIndex: has('behind', 'n2') ? 11 : 10,
     appliedIndex: 10,
     lastIndex: 11,
-    configuration: { voters: ['n1', ...without('a learner')], outgoing: [], learners: [] },
+    configuration: {
+      voters: ['n1', ...without('a learner')],
+      outgoing: [],
+      learners: ['n2', 'n3'].filter((id) => has('a learner', id)),
+    },
     configurationIndex: 0,
     matchIndexes: new Map([
       ['n3', 9],
@@ -181,6 +185,15 @@ test.each<Trait>(['silent', 'a log replica', 'lagging'])(
     ]);
   },
 );
+
+test('a leader without a state asks no learner, and asks a member as soon as that votes', () => {
+  const traits: Trait[] = ['a learner'];
+  const { transfer, askAt } = lead(traits, true);
+  const tick = (nowMs: number): void => transfer.consider({ isStateMissing: true }, nowMs);
+  expect(askAt([0], tick)).toEqual(['']);
+  traits.pop();
+  expect(askAt([20], tick)).toEqual([expect.stringMatching(/^n[23]$/)]);
+});
 
 test('a leader that lacks keys asks another member although the preferred one is down', () => {
   const { transfer, askAt } = lead(['silent']);
