@@ -18,7 +18,7 @@ import type { Clock, Env, LockGuard } from '../env/env.js';
 import { Membership } from '../peers/membership.js';
 import type { PeerAccess } from '../peers/peer-gate.js';
 import { PeerHub } from '../peers/peer-hub.js';
-import { HeartbeatSchedule, IDLE_FACTOR } from '../protocol/heartbeat-schedule.js';
+import { HeartbeatSchedule, IDLE_FACTOR, IDLE_HEARTBEAT_LEVEL } from '../protocol/heartbeat-schedule.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { ClusterTime } from '../protocol/time/cluster-time.js';
 import { CollectionScrubber } from '../recovery/collection-scrubber.js';
@@ -500,6 +500,7 @@ export class NodeParts {
     const { heartbeatIntervalMs, leaderSilenceMs = Number.POSITIVE_INFINITY } = this.#timing;
     // The heartbeat interval is lengthened only if one heartbeat may then be late without triggering an election.
     this.#heartbeats.isIdle = isAtRest && 2 * IDLE_FACTOR * heartbeatIntervalMs <= leaderSilenceMs;
+    this.#heartbeats.mayAnnouncePause = this.level.inUse >= IDLE_HEARTBEAT_LEVEL;
     return Math.min(
       this.#heartbeats.nextMs,
       this.logs.nextDueMs(),

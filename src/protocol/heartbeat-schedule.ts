@@ -4,11 +4,14 @@
  *
  * An idle node sends heartbeats half as often, and all idle nodes do so at the same moments of cluster time: so a node receives
  * the heartbeats of the others while it is awake for its own. Where clocks differ a little nodes wake up more often, and nothing
- * else changes.
+ * else changes. A Raft leader marks the heartbeats before such a longer pause, and its followers do not count the added time as silence.
  */
 
 /** Greatest heartbeat interval of an idle node, in multiples of the usual one. */
 export const IDLE_FACTOR = 2;
+
+/** From this level on, heartbeats announce a longer pause. */
+export const IDLE_HEARTBEAT_LEVEL = 6;
 
 const IDLE_REPORT_INTERVAL_MS = 1000;
 
@@ -25,6 +28,8 @@ export class HeartbeatSchedule {
   isNextSoon = false;
   /** Whether the node is idle. */
   isIdle = false;
+  /** Whether all peers understand a heartbeat that announces a longer pause. */
+  mayAnnouncePause = false;
   /** Time of the node's next tick, unless its event loop is blocked. */
   nextTickMs = Number.POSITIVE_INFINITY;
 
@@ -41,6 +46,11 @@ export class HeartbeatSchedule {
       this.isNextSoon = !this.isIdle;
     }
     return this.#beatMs;
+  }
+
+  /** Returns whether a heartbeat that is sent now must say that the next one comes later than usual. */
+  announcesPause(nowMs: number): boolean {
+    return this.mayAnnouncePause && this.isIdle && !this.isNextSoon && this.nextMs - nowMs > this.#intervalMs;
   }
 
   get nextMs(): number {

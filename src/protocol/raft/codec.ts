@@ -4,6 +4,7 @@
  *
  *   head      u8 kind (below), then term
  *   votes     0x40 in the kind byte: `force` or `granted`
+ *   heartbeat 0x40 in the kind byte, from level 6 on: `isIdle`
  *   append    previousIndex, previousTerm, commitIndex, count, then for each entry: term - entry.term, payload
  *             (length and bytes); entry indexes follow from previousIndex
  *
@@ -58,7 +59,7 @@ export function encodeRaftMessage(writer: ByteWriter, message: RaftMessage): voi
       writer.varint(message.hintTerm);
       return;
     case 'heartbeat':
-      writer.u8(HEARTBEAT);
+      writer.u8(HEARTBEAT | (message.isIdle === true ? FLAG : 0));
       writer.varint(message.term);
       writer.varint(message.commitIndex);
       writer.varint(message.readRound);
@@ -156,6 +157,14 @@ export function decodeRaftMessage(reader: ByteReader): RaftMessage {
       };
     case HEARTBEAT:
       return { kind: 'heartbeat', term, commitIndex: reader.varint(), readRound: reader.varint() };
+    case HEARTBEAT | FLAG:
+      return {
+        kind: 'heartbeat',
+        term,
+        commitIndex: reader.varint(),
+        readRound: reader.varint(),
+        isIdle: true,
+      };
     case HEARTBEAT_RESPONSE:
       return { kind: 'heartbeat-response', term, readRound: reader.varint() };
     case VOTE_REQUEST:

@@ -41,6 +41,7 @@ export class RaftFollower {
 
   handleHeartbeat(from: NodeId, message: Heartbeat): void {
     const state = this.state;
+    if (message.isIdle === true) state.noteIdleLeader();
     this.heardFromLeader(from);
     this.followTo(message.commitIndex);
     const { term, readRound } = message;

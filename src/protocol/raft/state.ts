@@ -9,6 +9,7 @@
  */
 import { invariant } from '../../base/errors.js';
 import { areConfigurationsEqual, encodeConfiguration } from '../configuration-codec.js';
+import { IDLE_FACTOR } from '../heartbeat-schedule.js';
 import type { Configuration, ConfigurationAt, LogEntry, NodeId, Role } from '../log-core.js';
 import type { LogCoreOptions } from '../log-core-options.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
@@ -90,6 +91,8 @@ export class RaftState {
   #term: number;
   #votedFor: NodeId;
   #hardStateDirty = false;
+  /** When an idle leader would have sent the heartbeat that it leaves out. */
+  #skippedHeartbeatMs = Number.NEGATIVE_INFINITY;
   #commitIndex: number;
   #termLeader: NodeId | undefined = undefined;
   #recovery: PowerLossRecovery | undefined = undefined;
@@ -393,6 +396,12 @@ export class RaftState {
     const { leaderSilenceMs, heartbeatIntervalMs, random } = this.options;
     if (leaderSilenceMs === undefined) this.resetElectionDeadline();
     else this.electionDeadlineMs = this.nowMs + this.leaderTimeout.limitMs + random() * heartbeatIntervalMs;
+    this.electionDeadlineMs += Math.max(0, this.#skippedHeartbeatMs - this.nowMs);
+  }
+
+  /** Lets the leader's silence begin only with the heartbeat that it leaves out, so that it may pause for as long as a busy one. */
+  noteIdleLeader(): void {
+    this.#skippedHeartbeatMs = this.nowMs + (IDLE_FACTOR - 1) * this.options.heartbeatIntervalMs;
   }
 
   /** This process was blocked, so it could not hear others: the time does not count as a leader's silence. */

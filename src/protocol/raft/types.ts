@@ -40,6 +40,8 @@ export type RaftMessage =
       readonly commitIndex: number;
       /** The highest read round for which this heartbeat confirms leadership. */
       readonly readRound: number;
+      /** Whether the leader is idle, so that its next heartbeat comes later than usual. @level 6 */
+      readonly isIdle?: boolean;
     }
   | { readonly kind: 'heartbeat-response'; readonly term: number; readonly readRound: number }
   | { readonly kind: 'read-index-request'; readonly term: number; readonly id: number }

@@ -110,6 +110,27 @@ test.each([
   expect(world.scheduler.nowMs - nowMs).toBeLessThan(withinMs);
 });
 
+test.each([
+  ['no calls', 0],
+  ['one call a second', 1],
+  ['short bursts of calls', 6],
+])('with %s, a leader that pauses for 290 ms at any moment stays', async (_, writes) => {
+  const { world, nodes, leader, followers, findLeader } = await open(3);
+  const leaders = new Set([leader]);
+  for (const node of followers)
+    node.status.lifecycle.watchTicks(() => leaders.add(findLeader(node) ?? leader));
+  for (let afterMs = 0; afterMs < 400; afterMs += 21) {
+    for (let count = 0; count < writes; count++) {
+      await world.run(leader, ['INCR', 'key']);
+      await world.pass(25);
+    }
+    await world.pass(afterMs);
+    world.machines[nodes.indexOf(leader)]!.process!.pauseUntil(world.scheduler.nowMs + 290);
+    await world.pass(1000);
+    expect(leaders.size).toBe(1);
+  }
+});
+
 // Six writes keep the leader awake for two heartbeats, so it may skip the second and then rest.
 // A heartbeat that falls due as the node wakes waits for one tick.
 test.each([

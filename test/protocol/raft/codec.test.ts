@@ -186,6 +186,7 @@ describe('the codec of raft messages', () => {
         '0605090702',
       ],
       [{ kind: 'heartbeat', term: 5, commitIndex: 9, readRound: 1 }, '07050901'],
+      [{ kind: 'heartbeat', term: 5, commitIndex: 9, readRound: 1, isIdle: true }, '47050901'],
       [{ kind: 'heartbeat-response', term: 5, readRound: 1 }, '080501'],
       [{ kind: 'read-index-request', term: 5, id: 128 }, '09058001'],
       [{ kind: 'read-index-response', term: 5, id: 1, index: -1 }, '0a050100'],

@@ -74,6 +74,15 @@ describe('a leader that falls silent', () => {
     expect(missedAfterMs(followerOf(70, 5))).toBe(140);
   });
 
+  it('is detected one heartbeat later if it was idle, whatever it has sent until that heartbeat', () => {
+    const follower = followerOf(20, 5);
+    const heartbeat = { kind: 'heartbeat', term: 1, commitIndex: 0, readRound: 0 } as const;
+    follower.bench.step('n2', { ...heartbeat, isIdle: true });
+    follower.bench.elapse(10);
+    follower.bench.step('n2', heartbeat);
+    expect(missedAfterMs(follower)).toBe(90);
+  });
+
   it('is detected within two election timeouts, however late its heartbeats were', () => {
     const follower = followerOf(20, 5);
     for (const silenceMs of [70, 130, 250]) {
