@@ -222,7 +222,7 @@ export async function startNode(start: NodeStart): Promise<NodeServer> {
     logProtocols: WITH_TWIN,
     onFailed: start.onFailed,
     openDiskStore: () => start.storage.open(start.env.clock, start.process),
-    rebuildDiskStore: (_directory, level) => start.storage.rebuild(start.env.clock, start.process, level),
+    rebuildDiskStore: () => start.storage.rebuild(start.env.clock, start.process),
     removeDiskStore: () => start.storage.wipe(),
     ...start.overrides?.dependencies,
   });

@@ -9,7 +9,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
-import { FIRST_LEVEL, getLevel } from '../../src/base/levels.js';
+import { FIRST_LEVEL, getLevel, LOWEST_LEVEL } from '../../src/base/levels.js';
 import { ALL_COMMANDS } from '../../src/commands/registry.js';
 import { MESSAGE, MESSAGE_LEVELS } from '../../src/peers/frame.js';
 
@@ -177,8 +177,9 @@ class FileContents {
 /** One line for each thing of this level and of earlier ones, sorted. Equal things have a line each. */
 export function contentsOf(level: number, sources = readSources()): string[] {
   const commands = ALL_COMMANDS.filter((command) => getLevel(command) <= level);
+  // No node sends messages below the lowest level.
   const messages = Object.entries(MESSAGE).filter(
-    ([, kind]) => (MESSAGE_LEVELS[kind] ?? FIRST_LEVEL) <= level,
+    ([, kind]) => (MESSAGE_LEVELS[kind] ?? LOWEST_LEVEL) <= level,
   );
   return [
     ...commands.map(({ name, id }) => `command ${name} = ${id}`),

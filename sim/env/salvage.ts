@@ -56,18 +56,17 @@ export async function rebuildContents(
   home: SimulatedDiskContents,
   sides: ReadonlyMap<EngineKind, SimulatedDiskContents>,
   { clock, disk }: Pick<Env, 'clock' | 'disk'>,
-  level: number,
 ): Promise<RebuildReport> {
   const fresh = new SimulatedDiskContents();
   const store = new SimulatedDiskStore(fresh, { clock });
-  const report = await copySalvaged(salvage(home, { directory: '', disk, clock }), store, level);
+  const report = await copySalvaged(salvage(home, { directory: '', disk, clock }), store);
   let { damagedParts } = report;
   for (const [kind, contents] of sides) {
     if (contents.notes.size + contents.tables.size === 0) continue;
     const old = new SimulatedSideStore(contents, { clock, kind });
     const freshSide = new SimulatedDiskContents();
     const openFresh = (): SimulatedSideStore => new SimulatedSideStore(freshSide, { clock, kind });
-    const damaged = await rebuildSide({ home: store, kind, level, old, openFresh });
+    const damaged = await rebuildSide({ home: store, kind, old, openFresh });
     if (damaged > 0) contents.putBack(freshSide);
     damagedParts += damaged;
   }

@@ -108,14 +108,9 @@ export class NodeStorage {
   }
 
   /** Rebuilds the store for a process that cannot use it as it is. */
-  rebuild(clock: Clock, process: SimulatedProcess, level: number): Promise<RebuildReport> {
+  rebuild(clock: Clock, process: SimulatedProcess): Promise<RebuildReport> {
     this.rebuilds++;
-    return rebuildContents(
-      this.#contents,
-      this.#sideContents,
-      { clock, disk: this.#files.view(process) },
-      level,
-    );
+    return rebuildContents(this.#contents, this.#sideContents, { clock, disk: this.#files.view(process) });
   }
 
   /** Whether a checkpoint has reached its commit point, and the stores are still applying its redo. */

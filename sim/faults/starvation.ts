@@ -6,7 +6,6 @@
  * (`docs/internals/decisions/replication/starved-leaders.md`).
  */
 
-import { APPLIED_INDEX_LEVEL } from '../../src/replication/log/leadership/member-lag.js';
 import { listDisturbances } from '../checkers/disturbances.js';
 import { HALTS } from '../checkers/fault-log.js';
 import { SimulationViolation } from '../checkers/violation.js';
@@ -208,7 +207,7 @@ export class StarvedMachines {
       .map(({ replica }) => ({ replica, term: replica.term }));
     cluster.later(HANDOVER_WITHIN_MS, () => {
       const { status } = victim.server ?? {};
-      if (this.#isStopped || status === undefined || status.level.inUse < APPLIED_INDEX_LEVEL) return;
+      if (this.#isStopped || status === undefined) return;
       const hasWorked = (process?.getProcessorMs(cluster.nowMs) ?? 0) - processorMs > MAX_PROCESSOR_MS;
       if (hasWorked || this.#hasTakenOver(victim.id, startedAtMs) || status.map()?.epoch !== epoch) return;
       const faults = listDisturbances(cluster, sinceMs).filter(

@@ -28,6 +28,14 @@ const NEWER_LEVEL = HIGHEST_LEVEL;
 export const NEWER_RELEASE = THIS_RELEASE;
 export const OLDER_RELEASE: Release = { ...THIS_RELEASE, version: 'older', highestLevel: NEWER_LEVEL - 1 };
 
+/**
+ * Returns a release that stays at a level below the lowest, and so makes directories of that level. It stands in for the formats
+ * and the rules of entries only: its nodes behave as today's.
+ */
+export function createOldRelease(level: number): Release {
+  return { version: 'old', lowestLevel: level, highestLevel: level };
+}
+
 const RESTART_MEAN_MS = 50;
 /** A node that is rolled back as the level rises is often down for long enough to need a snapshot. */
 const AWAY_MEAN_MS = 1000;

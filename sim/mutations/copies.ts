@@ -5,7 +5,7 @@ import { UnsettledImport } from '../../src/replication/log/migration/unsettled-i
 import { SnapshotEntries } from '../../src/replication/log/primary/snapshot-entries.js';
 import { ReplicaState } from '../../src/replication/log/replica/state/replica-state.js';
 import { LastCopy } from '../../src/replication/log/set-aside/last-copy.js';
-import { SpoolDirectory } from '../../src/replication/log/transfer/spool-directory.js';
+import { SnapshotReceiver } from '../../src/replication/log/transfer/snapshot-receiver.js';
 import { SetAsideWriter } from '../../src/services/backup/set-aside-file.js';
 import { CopyTotals } from '../../src/store/machine/copy-totals.js';
 import { GroupCopy } from '../../src/store/machine/record-copies.js';
@@ -20,7 +20,7 @@ import type { Mutation } from './mutation.js';
 const SHARD = { nodes: 2, focus: SHARD_WITH_SNAPSHOTS };
 const RAFT_GROUPS = { nodes: 4, focus: WITH_SNAPSHOTS };
 
-const overwriteInPlace = () => patchGetter(SpoolDirectory.prototype, 'isEnabled', () => false);
+const overwriteInPlace = () => patchGetter(SnapshotReceiver.prototype, 'keepsState', () => false);
 const importAtOnce = () => patchMethod(ImportWait.prototype, 'holds', () => () => false);
 const forgetAtOnce = () =>
   patchMethod(
@@ -100,12 +100,7 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     nodes: 3,
     focus: PRIMARIES_WITHOUT_LOG,
     scenario: deposeWithInheritedImport,
-    apply: () =>
-      patchMethod(
-        UnsettledImport.prototype,
-        'mayApply',
-        () => (_machine, _level, isStateAwaited) => isStateAwaited,
-      ),
+    apply: () => patchMethod(UnsettledImport.prototype, 'mayApply', () => () => true),
   },
   {
     name: 'snapshot-erases-last-copy',

@@ -33,7 +33,7 @@ export const migratePastLaggingReplica: Scenario = async (cluster, until) => {
         replica instanceof DataReplica && replica.group === first && getReplicaNode(replica) === id;
       return !lags && next(args);
     }),
-    // The second migration would wait for the node, unless it were leaving the group or the cluster were at level 2.
+    // The second migration would wait for the node, unless it were leaving the group.
     patchHidden(SlotConfirmations.prototype, 'receive', (_, [from, ...report], next) => {
       next([id, ...report]);
       return next([from, ...report]);

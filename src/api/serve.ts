@@ -214,8 +214,7 @@ export async function serveNode(
     logger,
     traffic,
     openDiskStore: (directory) => openCheckedStores({ directory, clock: env.clock, disk: env.disk }),
-    rebuildDiskStore: (directory, level) =>
-      rebuildStores({ directory, clock: env.clock, disk: env.disk }, level),
+    rebuildDiskStore: (directory) => rebuildStores({ directory, clock: env.clock, disk: env.disk }),
     checkEngine: (kind) => checkEngine(kind, env.disk),
     users,
     onFailed: end,

@@ -9,8 +9,8 @@ import { VERSION } from './version.js';
 /** The default level of anything that does not specify one. */
 export const FIRST_LEVEL = 1;
 
-/** It does not rise, because the data of every earlier release must open. */
-export const LOWEST_LEVEL = 1;
+/** A node serves at no lower level. Stored data of every level opens, and is replayed at its own (`legacy/entry-rules.ts`). */
+export const LOWEST_LEVEL = 5;
 export const HIGHEST_LEVEL = 6;
 
 /** A version of Quoin, and the levels that it speaks. */
@@ -35,7 +35,7 @@ export function supportsLevel({ lowestLevel, highestLevel }: Release, level: num
   return level >= lowestLevel && level <= highestLevel;
 }
 
-/** `Quoin 0.4.0, which speaks levels 1 to 2`. */
+/** `Quoin 0.10.0, which speaks levels 5 to 6`. */
 export function describeRelease({ version, lowestLevel, highestLevel }: Release): string {
   const levels =
     lowestLevel === highestLevel ? `level ${highestLevel}` : `levels ${lowestLevel} to ${highestLevel}`;
@@ -65,7 +65,7 @@ export function wrongVersionError(release: Release, source: LevelSource): QuoinE
     {
       remedy: isNewer
         ? `Start this node with ${other}: a level never goes back.`
-        : `Do not skip a release: bring the cluster to level ${release.lowestLevel} with the releases in between first.`,
+        : `Bring the cluster to level ${release.lowestLevel} first: run \`quoin cluster raise-level\`.`,
     },
   );
 }

@@ -3,11 +3,12 @@
  * or in a snapshot. Each of these proves that the cluster has raised its level.
  *
  * Invariants:
- * - the level never goes back, and the node's release speaks it;
+ * - the level never goes back, and never exceeds the highest one of the node's release. It is below the lowest one only until the
+ *   node serves (`node/lifecycle.ts`);
  * - a node reaches a level before it stores, applies or sends anything of that level. So the level in its data directory and in
  *   its frames covers all that they contain. Writes wait until the level is durable (`node/directory/directory-files.ts`).
  */
-import { type LevelSource, type Release, THIS_RELEASE, wrongVersionError } from './levels.js';
+import { FIRST_LEVEL, type LevelSource, type Release, THIS_RELEASE, wrongVersionError } from './levels.js';
 
 export interface LevelListener {
   /** Called before the node uses a higher level. If it throws, the level is not raised. */
@@ -16,11 +17,14 @@ export interface LevelListener {
 
 export class NodeLevel {
   readonly release: Release;
+  /** The level of the data directory when the node started. */
+  readonly stored: number;
   readonly #listeners: LevelListener[] = [];
   #inUse: number;
 
-  constructor(release: Release = THIS_RELEASE, inUse = release.lowestLevel) {
+  constructor(release: Release = THIS_RELEASE, inUse = FIRST_LEVEL) {
     this.release = release;
+    this.stored = inUse;
     this.#inUse = inUse;
   }
 

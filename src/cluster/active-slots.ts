@@ -6,6 +6,7 @@
  * - a slot stays active until its migration ends, so a group with an older map begins nothing that has been cancelled;
  * - a map without the list, as at level 1, makes all slots active.
  */
+import { queuesMigrations } from '../base/legacy/entry-rules.js';
 import { getLevel } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
 import { SLOT_COUNT } from '../base/slots.js';
@@ -13,8 +14,6 @@ import type { ClusterMap, SlotMigration } from './map.js';
 
 /** One batch is in flight while the members of the target copy the next one. */
 const ACTIVE_BATCHES = 2;
-
-export const EMPTY_SLOTS_LEVEL = 3;
 
 /** Returns a flag for each slot. */
 export function decodeSlots(ranges: ClusterMap['activeSlots'] = []): Uint8Array {
@@ -65,7 +64,10 @@ export function findStartedMoves(map: ClusterMap): Map<number, SlotMigration> {
 
 /** Completes the map after a change: keeps the slots active that are still migrating, and activates queued ones up to the limit. */
 export function withActiveSlots(before: ClusterMap, after: ClusterMap): ClusterMap {
-  if (getLevel(after) < 2 || (after.moves === before.moves && after.keptMoves === before.keptMoves))
+  if (
+    !queuesMigrations(getLevel(after)) ||
+    (after.moves === before.moves && after.keptMoves === before.keptMoves)
+  )
     return after;
   const { activeSlots: _, emptySlots, ...rest } = after;
   if (after.moves === undefined) return rest;

@@ -6,6 +6,7 @@
  * - a group that owns or keeps slots is in the map, and so are all nodes that may belong to a group;
  * - the founders of a group never change: only they begin without a state.
  */
+import { queuesMigrations, spreadsMapVoters } from '../base/legacy/entry-rules.js';
 import { getLevel } from '../base/levels.js';
 import { PLACEMENTS } from '../placement/index.js';
 import type { Placed } from '../placement/placement.js';
@@ -68,7 +69,7 @@ export function getArrangement({ arrangement, groups, nodes }: ClusterMap): Arra
  * so that the placement leaves a slot where it is if it can.
  */
 function findBaseOwners(map: ClusterMap): Uint16Array {
-  if (getLevel(map) < 2 || map.moves === undefined) return plannedOwners(map);
+  if (!queuesMigrations(getLevel(map)) || map.moves === undefined) return plannedOwners(map);
   const owners = map.slotOwners.slice();
   for (const [slot, { to }] of findStartedMoves(map)) owners[slot] = to;
   return owners;
@@ -150,14 +151,14 @@ export function mapVoters(
   const choose = (candidates: readonly NodeDescription[], count: number): NodeId[] => {
     const staying = current.flatMap((member) => candidates.find(({ id }) => id === member) ?? []);
     const ordered = [...staying, ...candidates.filter((node) => !staying.includes(node))];
-    const chosen = (level < 2 ? ordered : interleaveZones(ordered)).slice(0, count);
+    const chosen = (spreadsMapVoters(level) ? interleaveZones(ordered) : ordered).slice(0, count);
     return ordered.filter((node) => chosen.includes(node)).map(({ id }) => id);
   };
   const deciders = nodes.filter(decidesMap);
   if (deciders.length >= MIN_MAP_NODES)
     return choose(deciders, deciders.length < MAX_MAP_VOTERS ? MIN_MAP_NODES : MAX_MAP_VOTERS);
   const storage = nodes.filter(storesData);
-  const voters = choose(storage, level < 2 ? MAX_MAP_VOTERS : countSafeVoters(storage));
+  const voters = choose(storage, spreadsMapVoters(level) ? countSafeVoters(storage) : MAX_MAP_VOTERS);
   return voters.length % 2 === 1 ? voters : [...voters, ...choose(nodes.filter(keepsLogs), 1)];
 }
 

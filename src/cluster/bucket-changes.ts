@@ -1,4 +1,5 @@
 /** Changes of the cluster map's buckets. */
+import { prefersEmptiestGroups } from '../base/legacy/entry-rules.js';
 import { getLevel } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
 import type { PolicyRejection } from '../keyspace/replication-kinds/kind.js';
@@ -22,7 +23,12 @@ export function applyCreateBucket(
   const described = buildBucket(nextBucketId, bucket, getGroupSize(groups));
   if (isRejection(described)) return refusedBy(described);
   // Nodes of level 1 ignore the groups, so all replicas must do so at that level.
-  const created = withAssignedSlot(map, described, bucket, getLevel(map) < 2 ? [] : emptiestGroups);
+  const created = withAssignedSlot(
+    map,
+    described,
+    bucket,
+    prefersEmptiestGroups(getLevel(map)) ? emptiestGroups : [],
+  );
   return {
     answer: { ok: true, bucket: created },
     changed: { buckets: [...buckets, created], nextBucketId: nextBucketId + 1, ...withLogsFor(map, created) },

@@ -10,8 +10,6 @@ import type { NodeId } from '../protocol/log-core.js';
 import { pruneMap, storesData } from './arrangement.js';
 import type { ClusterMap } from './map.js';
 
-export const KEPT_MOVES_LEVEL = 3;
-
 /** Returns the members that must have the slots. Removing a dead node ends the wait for it, even in a group that is being dissolved. */
 export function listConfirmingMembers({ groups, nodes }: ClusterMap, group: number): NodeId[] {
   const members = groups.find(({ id }) => id === group)?.members ?? [];

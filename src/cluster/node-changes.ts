@@ -1,6 +1,7 @@
 /** Changes of the cluster map's nodes. */
 
 import { isEphemeralId } from '../base/ephemeral-ids.js';
+import { ignoresEphemeralNodes } from '../base/legacy/entry-rules.js';
 import { getLevel } from '../base/levels.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { MAX_ORDINALS } from '../protocol/time/hybrid-clock.js';
@@ -140,8 +141,8 @@ function checkNotLastNode(
   id: NodeId,
 ): ChangeResult | undefined {
   // Ephemeral nodes can vanish at any time, so from level 2 on they do not count.
-  const nodes = getLevel(map) < 2 ? all : all.filter((node) => !isEphemeralId(node.id));
-  if (getLevel(map) >= 2 && isEphemeralId(id)) return undefined;
+  const nodes = ignoresEphemeralNodes(getLevel(map)) ? all.filter((node) => !isEphemeralId(node.id)) : all;
+  if (ignoresEphemeralNodes(getLevel(map)) && isEphemeralId(id)) return undefined;
   if (!nodes.some(storesData)) {
     const others = nodes.some(keepsLogs) ? '; nodes with the role log hold no data' : '';
     return refused('LAST_NODE', `node '${id}' is the last one that stores data${others}`);

@@ -9,18 +9,12 @@
  * - `movement` numbers grow: a slot's next migration has a greater number than all earlier ones;
  * - of the migrations of one slot, the first begins at its owner, and every other one where the previous one ends.
  */
+import { keepsMigratedSlots, marksEmptySlots } from '../base/legacy/entry-rules.js';
 import { getLevel } from '../base/levels.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import { raft } from '../keyspace/replication-kinds/raft.js';
-import {
-  decodeSlots,
-  EMPTY_SLOTS_LEVEL,
-  encodeSlots,
-  findNextMoves,
-  findStartedMoves,
-} from './active-slots.js';
+import { decodeSlots, encodeSlots, findNextMoves, findStartedMoves } from './active-slots.js';
 import { pruneMap, storesData } from './arrangement.js';
-import { KEPT_MOVES_LEVEL } from './kept-moves.js';
 import { loggedReplications } from './logs.js';
 import type { ClusterMap, KeptMigration, OwnedSlots, SlotMigration } from './map.js';
 import { type ArrivedSlots, type ChangeResult, refused } from './map-change.js';
@@ -153,7 +147,7 @@ export function slotsMoved(
       if (done?.movement !== movement) continue;
       slotOwners[slot] = done.to;
       legs.set(slot, left);
-      if (getLevel(map) >= KEPT_MOVES_LEVEL) kept.set(slot, { first: slot, last: slot, ...done, logCount });
+      if (keepsMigratedSlots(getLevel(map))) kept.set(slot, { first: slot, last: slot, ...done, logCount });
       hasChanged = true;
     }
   if (!hasChanged) return { answer: NOTED };
@@ -215,7 +209,7 @@ export function markEmptySlots(
   empty: readonly ArrivedSlots[],
   grown: readonly ArrivedSlots[],
 ): ChangeResult {
-  if (getLevel(map) < EMPTY_SLOTS_LEVEL || map.activeSlots === undefined) return { answer: NOTED };
+  if (!marksEmptySlots(getLevel(map)) || map.activeSlots === undefined) return { answer: NOTED };
   const next = findNextMoves(map);
   const [active, marks] = [decodeSlots(map.activeSlots), decodeSlots(map.emptySlots)];
   const added = selectCurrent(empty, next).filter((slot) => marks[slot] === 0);

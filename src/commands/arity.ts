@@ -1,5 +1,7 @@
 /** Checks the number of arguments against the definition of a command. */
-import { FIRST_LEVEL } from '../base/levels.js';
+
+import { hasCurrentArity } from '../base/legacy/entry-rules.js';
+import { LOWEST_LEVEL } from '../base/levels.js';
 import { wrongArgumentCount } from '../keyspace/arguments.js';
 import type { ErrorReply } from '../keyspace/reply.js';
 import type { CommandDefinition } from './definition.js';
@@ -8,10 +10,10 @@ import type { CommandDefinition } from './definition.js';
 export function checkArity(
   definition: CommandDefinition,
   argumentCount: number,
-  level?: number,
+  level = LOWEST_LEVEL,
 ): ErrorReply | undefined {
   const argc = argumentCount + 1;
-  const arity = level === FIRST_LEVEL ? (definition.firstLevelArity ?? definition.arity) : definition.arity;
+  const arity = hasCurrentArity(level) ? definition.arity : (definition.firstLevelArity ?? definition.arity);
   const fits = arity >= 0 ? argc === arity : argc >= -arity;
   return fits ? undefined : wrongArgumentCount(definition.name);
 }

@@ -2,7 +2,9 @@
  * Redis keeps small sets of integers sorted by value, and small sorted sets by score, and scans both in one step. It promises no
  * order, but programs have come to rely on this one. The limits are Redis's defaults.
  */
+
 import type { ByteSpan } from '../base/encoding/byte-span.js';
+import { ordersSmallSets } from '../base/legacy/entry-rules.js';
 import { getLevel } from '../base/levels.js';
 import { parseInteger } from '../keyspace/arguments.js';
 import type { Section } from '../types/collections/section.js';
@@ -11,7 +13,6 @@ import { decodeMember } from '../types/members.js';
 import type { SortedSet } from '../types/sorted-set.js';
 import type { ExecutionContext } from './definition.js';
 
-const ORDER_LEVEL = 3;
 const MAX_ORDERED_INTEGERS = 512;
 const MAX_SCORED_MEMBERS = 128;
 const MAX_SCORED_MEMBER_BYTES = 64;
@@ -36,7 +37,11 @@ function listIfAll(
 
 /** Sorts the members of a set by value if they are few, and all integers. */
 export function orderSetMembers(context: ExecutionContext, members: Buffer[]): Buffer[] {
-  if (getLevel(context) < ORDER_LEVEL || members.length > MAX_ORDERED_INTEGERS || !members.every(isInteger))
+  if (
+    !ordersSmallSets(getLevel(context)) ||
+    members.length > MAX_ORDERED_INTEGERS ||
+    !members.every(isInteger)
+  )
     return members;
   return members
     .map((member) => ({ member, value: parseInteger(member)! }))
@@ -68,14 +73,14 @@ export function forEachInSetOrder(
 
 /** Returns the members by value, or undefined unless this is a small set of integers. */
 export function listCompactSet(context: ExecutionContext, set: MemberSet): Buffer[] | undefined {
-  if (getLevel(context) < ORDER_LEVEL || set.size > MAX_ORDERED_INTEGERS) return undefined;
+  if (!ordersSmallSets(getLevel(context)) || set.size > MAX_ORDERED_INTEGERS) return undefined;
   const members = listIfAll(set.members, set.size, isInteger);
   return members && orderSetMembers(context, members);
 }
 
 /** Returns the members by score, or undefined unless the sorted set is small. */
 export function listCompactSortedSet(context: ExecutionContext, set: SortedSet): Buffer[] | undefined {
-  if (getLevel(context) < ORDER_LEVEL || set.size > MAX_SCORED_MEMBERS) return undefined;
+  if (!ordersSmallSets(getLevel(context)) || set.size > MAX_SCORED_MEMBERS) return undefined;
   return listIfAll(set.scores, set.size, ({ length }) => length <= MAX_SCORED_MEMBER_BYTES)
     ?.map((member) => ({ member, score: set.getScore(member)! }))
     .sort((left, right) => left.score - right.score || left.member.compare(right.member))

@@ -6,7 +6,9 @@
  * written meanwhile, and no node keeps state for cursors. Keys with the same key hash are never separated. A walk ends at the
  * latest at the end of this group's run of slots; the next group continues from there.
  */
+
 import { forLongText } from '../base/encoding/long-text-pattern.js';
+import { boundsDeadKeys } from '../base/legacy/entry-rules.js';
 import { getLevel } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
 import { KEY_HASH_END } from '../base/slots.js';
@@ -38,7 +40,7 @@ export function formatCursor(keyHash: number): Buffer {
 
 /** Returns how many dead records a command may skip. The bound changes replies, which the log can hold, so it needs level 3. */
 export function getMaxDeadKeys(context: ExecutionContext): number {
-  return getLevel(context) >= 3 ? LIMITS.maxScanKeys : Number.POSITIVE_INFINITY;
+  return boundsDeadKeys(getLevel(context)) ? LIMITS.maxScanKeys : Number.POSITIVE_INFINITY;
 }
 
 /**

@@ -350,9 +350,6 @@ export function defineCommand(fields: CommandFields): CommandDefinition {
   };
 }
 
-/** From this level on, a full bucket or disk accepts field expiries, the cleanup of consumer groups and lease renewals. */
-export const FULL_BUCKET_CLEANUP_LEVEL = 4;
-
 /** Returns whether a full bucket or disk rejects the command. */
 export function needsSpace(definition: CommandDefinition, args: readonly Buffer[], level: number): boolean {
   return definition.mayGrow?.(args, level) ?? definition.flags.includes('denyoom');

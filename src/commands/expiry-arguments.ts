@@ -4,6 +4,7 @@
  * Difference from Redis: Redis keeps expiry in 64 bits; Quoin keeps safe integers (until the year 287396). A later time is stored
  * as the greatest safe integer. Level 1 rejects it as an invalid expire time.
  */
+import { acceptsLatestExpiry } from '../base/legacy/entry-rules.js';
 import { getLevel, HIGHEST_LEVEL } from '../base/levels.js';
 import {
   encodeInteger,
@@ -66,7 +67,9 @@ export function parseExpiryTime(
   const at = Number(value) * scale + fromMs;
   if (at <= Number.MAX_SAFE_INTEGER) return Math.max(at, Number.MIN_SAFE_INTEGER);
   const overflows = BigInt(value) * BigInt(scale) + BigInt(Math.floor(fromMs)) > INT64_MAX;
-  return overflows || getLevel(clock) < 2 ? invalidExpireTime(commandName) : Number.MAX_SAFE_INTEGER;
+  return !overflows && acceptsLatestExpiry(getLevel(clock))
+    ? Number.MAX_SAFE_INTEGER
+    : invalidExpireTime(commandName);
 }
 
 /** Rejects an expiry argument that is invalid at any time. */

@@ -4,6 +4,7 @@
  *
  * Invariant: the numbers are stored in logs and histories, so the list below only grows at its end, and no command has such an id.
  */
+import { notesEvents } from '../base/legacy/entry-rules.js';
 import { getLevel } from '../base/levels.js';
 import type { ExecutionContext } from './definition.js';
 
@@ -34,7 +35,7 @@ const SEQUENCES = [
 
 /** Nodes at level 1 do not know the numbers, so there the command's name decides. */
 export function noteEvents(context: ExecutionContext, events: (typeof SEQUENCES)[number]): void {
-  if (getLevel(context) >= 2) context.keyspace.commandId = FIRST_NUMBER + SEQUENCES.indexOf(events);
+  if (notesEvents(getLevel(context))) context.keyspace.commandId = FIRST_NUMBER + SEQUENCES.indexOf(events);
 }
 
 /** Returns the events that a number of `noteEvents` stands for, or undefined for an ordinary command id. */

@@ -6,6 +6,7 @@
  *
  * Invariants: one script runs at a time; an error that is not a `LuaError` ends it, and `pcall` does not catch it.
  */
+import { followsRedis7 } from '../base/legacy/entry-rules.js';
 import { type Budget, Meter, type TimeLimit } from './meter.js';
 import { LuaTable } from './table.js';
 import { all, first, LuaError, type LuaFunction, type LuaResult, type LuaValue, typeName } from './values.js';
@@ -113,7 +114,7 @@ export class CallStack extends Meter {
   // Limits
 
   get maxResults(): number {
-    return this.clusterLevel >= 2 ? MAX_RESULTS : MAX_VALUES_AT_LEVEL_1;
+    return followsRedis7(this.clusterLevel) ? MAX_RESULTS : MAX_VALUES_AT_LEVEL_1;
   }
 
   /** Overflows now if the stack is nearly full, so that it cannot overflow in the middle of a change to the store. */
@@ -230,7 +231,7 @@ export class CallStack extends Meter {
   /** Calls a function with an argument list whose length is known only at run time. */
   spread(called: LuaFunction, site: number, args: readonly LuaValue[]): LuaResult {
     this.#sites[this.level] = site;
-    const maxArguments = this.clusterLevel >= 2 ? MAX_ARGUMENTS : MAX_VALUES_AT_LEVEL_1;
+    const maxArguments = followsRedis7(this.clusterLevel) ? MAX_ARGUMENTS : MAX_VALUES_AT_LEVEL_1;
     if (args.length > maxArguments || this.words < args.length) this.overflow();
     this.spend(args.length >> 2);
     this.words -= args.length;

@@ -7,6 +7,7 @@
  *
  * Each function and each loop iteration begins by charging its price in steps: the cost of running all of its code once.
  */
+
 import { compileFunction } from 'node:vm';
 import type {
   AssignmentStatement,
@@ -19,6 +20,7 @@ import type {
   Statement,
   Chunk as SyntaxTree,
 } from 'luaparse';
+import { followsRedis7 } from '../base/legacy/entry-rules.js';
 import type { Chunk } from './call-stack.js';
 import { type CompilerOptions, ExpressionCompiler, isCall } from './expressions.js';
 import type { Machine } from './machine.js';
@@ -141,7 +143,7 @@ class Compiler extends ExpressionCompiler {
     if (only === undefined) return 'N';
     if (nodes.length > 1) return this.list(nodes);
     if (!this.isOpen(only)) return this.value(only);
-    return this.level >= 2 && isCall(only) ? this.call(only, true) : this.several(only);
+    return followsRedis7(this.level) && isCall(only) ? this.call(only, true) : this.several(only);
   }
 
   /** Returns code that evaluates `nodes` into scratch variables, and one value expression for each target. */

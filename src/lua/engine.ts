@@ -6,6 +6,7 @@
  * host.
  */
 
+import { followsRedis7 } from '../base/legacy/entry-rules.js';
 import { copyUnpooled } from '../base/memory/retained-bytes.js';
 import { isStackOverflow, type RunOptions } from './call-stack.js';
 import { listCalledCommands } from './called-commands.js';
@@ -152,7 +153,7 @@ export class ScriptEngine {
       const text = source.toString('latin1');
       // The store reads the flags of a shebang line. Its newline is kept, so that line numbers do not shift.
       const { chunk, main, tree } = compile(
-        level >= 2 ? text.replace(/^#![^\n]*/, '') : text,
+        followsRedis7(level) ? text.replace(/^#![^\n]*/, '') : text,
         this.#machine,
         {
           name: CHUNK_NAME,
@@ -185,7 +186,7 @@ export class ScriptEngine {
     this.#runState.host = new GuardedHost(call.host, machine);
     this.#runState.protocol = 2;
     try {
-      globals.set('cjson', call.level >= 2 ? this.#jsonLibrary : this.#oldJsonLibrary);
+      globals.set('cjson', followsRedis7(call.level) ? this.#jsonLibrary : this.#oldJsonLibrary);
       globals.set('KEYS', toLuaTable(call.keys));
       globals.set('ARGV', toLuaTable(call.args));
       return convert(this.#callMain(main, call.hash), this.#runState.protocol);

@@ -4,6 +4,7 @@
  * In the code `m` is the machine, `F` takes the first of several values, `A` all of them, `T` tells whether one counts as true, `L`
  * is the class of tables, `N` no values, and `v` are the further arguments of a variadic function.
  */
+
 import type {
   BinaryExpression,
   CallExpression,
@@ -16,6 +17,7 @@ import type {
   TableConstructorExpression,
   UnaryExpression,
 } from 'luaparse';
+import { followsRedis7 } from '../base/legacy/entry-rules.js';
 import type { SourceSite } from './call-stack.js';
 import { METERED_STRING_BYTES } from './meter.js';
 import { LuaSyntaxError } from './parse.js';
@@ -221,7 +223,7 @@ export abstract class ExpressionCompiler {
   }
 
   #isLongChain(node: Expression): boolean {
-    return this.level >= 2 && collectChain(node, LONG_CHAIN).length === LONG_CHAIN;
+    return followsRedis7(this.level) && collectChain(node, LONG_CHAIN).length === LONG_CHAIN;
   }
 
   #chain(node: Expression): string {
@@ -379,14 +381,14 @@ export abstract class ExpressionCompiler {
     // A scratch variable avoids a chain of calls, which V8's compiler would nest as deeply as the table is long.
     const table = hasKeys ? this.scope.scratch() : '';
     const evaluateNow = (code: string): string => {
-      const name = this.level >= 2 ? this.scope.scratch() : this.#temporary();
+      const name = followsRedis7(this.level) ? this.scope.scratch() : this.#temporary();
       steps.push(`${name}=${code}`);
       return name;
     };
     for (const field of open === undefined ? fields : fields.slice(0, -1)) {
       // Level 1 evaluates the keys of a mixed table after all its values.
       const earlyKey =
-        isMixed && this.level >= 2 && field.type === 'TableKey'
+        isMixed && followsRedis7(this.level) && field.type === 'TableKey'
           ? evaluateNow(this.value(field.key))
           : undefined;
       const value = isMixed ? evaluateNow(this.value(field.value)) : this.value(field.value);

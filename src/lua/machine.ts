@@ -1,4 +1,5 @@
 /** The operators of Lua 5.1, on which compiled scripts run. */
+import { followsRedis7 } from '../base/legacy/entry-rules.js';
 import { CallStack, type Chunk, IN_LIBRARY, type RunOptions } from './call-stack.js';
 import { STEP_BYTES } from './meter.js';
 import { formatNumber, parseNumber } from './number-text.js';
@@ -120,7 +121,7 @@ export class Machine extends CallStack {
 
   /** Truncates a string at its first NUL byte, as the C code of Redis does. Level 1 does not truncate. */
   toCString(text: string): string {
-    const end = this.clusterLevel >= 2 ? text.indexOf('\0') : -1;
+    const end = followsRedis7(this.clusterLevel) ? text.indexOf('\0') : -1;
     return end === -1 ? text : text.slice(0, end);
   }
 

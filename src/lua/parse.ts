@@ -4,7 +4,9 @@
  * Invariant: code that is nested too deeply is rejected before it is parsed, since the parser, the compiler and JavaScript's own
  * parser all recurse into it.
  */
+
 import { type Chunk, type Options, parse as parseLua } from 'luaparse';
+import { followsRedis7 } from '../base/legacy/entry-rules.js';
 
 /** As in the reference implementation. */
 const MAX_DEPTH = 200;
@@ -89,7 +91,7 @@ function checkDepth(source: string, name: string, level: number): ReadonlyMap<nu
     if (OPENING.test(word) || word === 'else') {
       depth++;
       piles[depth] = 0;
-    } else if (PILING.test(word) && !(level >= 2 && word === '-' && isAfterOperand)) {
+    } else if (PILING.test(word) && !(followsRedis7(level) && word === '-' && isAfterOperand)) {
       piles[depth]!++;
       piled++;
     } else if (SEPARATING.test(word)) {

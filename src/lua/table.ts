@@ -7,6 +7,7 @@
  * Invariants: a key keeps its position until the table grows, even without a value, so that a traversal can remove the entries
  * that it visits; the traversal order depends only on the operations done on the table.
  */
+import { followsRedis7 } from '../base/legacy/entry-rules.js';
 import { METERED_STRING_BYTES, Meter } from './meter.js';
 import type { LuaPointer } from './pointer.js';
 
@@ -190,7 +191,7 @@ export class LuaTable {
   #lengthBeyond(size: number): number {
     const { meter } = LuaTable;
     // Level 1 goes on doubling as long as numbers allow it.
-    const limit = meter.clusterLevel >= 2 ? MAX_INT : Number.MAX_VALUE;
+    const limit = followsRedis7(meter.clusterLevel) ? MAX_INT : Number.MAX_VALUE;
     let filled = size;
     let absent = size + 1;
     while (this.get(absent) !== undefined) {

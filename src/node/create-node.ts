@@ -30,7 +30,6 @@ import {
   type Identity,
   openIdentity,
   openLevel,
-  readLevel,
   requireReadable,
 } from './directory/identity.js';
 import { checkNoRecovery } from './directory/new-cluster/marker.js';
@@ -75,7 +74,7 @@ export async function createNode(
     );
     // The marker is written first, so that after a crash the next start does not use an incomplete store.
     disk.replace(marker, Buffer.from('being rebuilt\n'));
-    const report = await rebuildDiskStore(store, readLevel(disk, configuration.node.dataDir));
+    const report = await rebuildDiskStore(store);
     disk.remove(marker);
     dependencies.logger.warn(
       { ...report },
@@ -254,7 +253,7 @@ async function openNode(
     const hasLostNotes = hasUnrecordedDoubts(host);
     await engines.recover({ mayDefer: !hasLostNotes });
     const stored = new KnownMap(env.disk, directory).stored()?.newest;
-    if (hasLostNotes) await recordDoubts(host, stored, self.id, log, level.inUse);
+    if (hasLostNotes) await recordDoubts(host, stored, self.id, log);
     const losses = stored === undefined ? [] : listUnknownLosses(host, stored, self.id);
     if (losses.length > 0)
       dependencies.logger.error(

@@ -237,7 +237,6 @@ export class NodeParts {
     this.spools = new SpoolDirectory({
       env,
       logger,
-      level,
       engines,
       diskSpace: this.diskSpace,
       directory: `${this.directory}/spool`,
@@ -262,7 +261,6 @@ export class NodeParts {
       self: self.id,
       clock,
       peers: this.peers,
-      driver: this.driver,
       leaderSilenceMs: Math.min(cluster.leaderSilenceMs, cluster.electionTimeoutMs),
       hasLogs: () => this.logs.runtimes.length > 0,
     });
@@ -294,7 +292,6 @@ export class NodeParts {
       directory: this.directory,
       logger,
       known: this.known,
-      level,
       onRaised: (epoch) => this.failovers.takeovers.spread(epoch),
       onFailure: (error) => lifecycle.fail(error),
     });

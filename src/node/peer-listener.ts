@@ -16,11 +16,13 @@ import type { Leaders } from '../replication/log/leadership/leaders.js';
 import type { ShardEpochs } from '../replication/log/primary/failover/shard-epochs.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import type { Backups } from '../services/backup/index.js';
+import { describeFrameVersion } from '../services/levels/earlier-releases.js';
 import {
   agreesWithHello,
   followFrame,
   isAtItsAddress,
   type LevelGateParts,
+  refusesRelease,
 } from '../services/levels/level-gate.js';
 import type { Channels } from '../services/pubsub/channels.js';
 import { secondProcess } from '../topology/managed/own-entry.js';
@@ -115,6 +117,10 @@ export class PeerListener implements PeerHandlers {
     if (isParticipating) this.#parts.clusterLevel.credentials.note(node.id, credentials);
     if (isParticipating || isAtItsAddress(this.#parts.known.current, node))
       this.#parts.clusterLevel.releases.note(node);
+  }
+
+  refusesSender({ clusterName, node }: Hello): boolean {
+    return clusterName === this.#options.clusterName && refusesRelease(this.#parts, this.#lifecycle, node);
   }
 
   wantsForeignMap(node: NodeDescription): boolean {
@@ -293,7 +299,7 @@ export class PeerListener implements PeerHandlers {
   }
 
   onOtherVersion(address: string, frameVersion: number): void {
-    this.#parts.clusterLevel.earlierReleases.met(address, frameVersion);
+    this.#parts.clusterLevel.earlierReleases.met(address, describeFrameVersion(frameVersion));
   }
 
   onRefused(by: NodeId, reason: string): void {

@@ -142,17 +142,8 @@ export const MESSAGE = {
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
 
-/** The message kinds added after the first level, each with its level. A kind is not sent before the cluster has reached that level. */
-export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {
-  [MESSAGE.busy]: 2,
-  [MESSAGE.leaderGossip]: 2,
-  [MESSAGE.epochRequest]: 2,
-  [MESSAGE.pulse]: 3,
-  [MESSAGE.slotsDurable]: 3,
-  [MESSAGE.abandoned]: 3,
-  [MESSAGE.contact]: 5,
-  [MESSAGE.takeover]: 5,
-};
+/** The message kinds added above the lowest level, each with its level. A kind is not sent before the cluster has reached that level. */
+export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {};
 
 const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(MESSAGE));
 

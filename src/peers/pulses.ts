@@ -26,14 +26,11 @@ import {
   endMessage,
   type FrameHeader,
   MESSAGE,
-  MESSAGE_LEVELS,
   type MessageKind,
 } from './frame.js';
 
-/** This group number marks the messages of a pulse thread. Earlier releases ignore the group of these kinds. */
+/** This group number marks the messages of a pulse thread. */
 export const PULSE_GROUP = 1;
-/** A notice of up to this duration is brief: it has no minimum time to recover. */
-export const BRIEF_NOTICE_MS = 1000;
 /** The order is repeated, so that the thread gets renewed certificates. A thread that has failed starts again then. */
 const RENEW_AFTER_MS = 60_000;
 
@@ -47,7 +44,7 @@ type Notice =
   | { readonly kind: 'acknowledged'; readonly id: number }
   | { readonly kind: 'done' };
 
-/** @level 2 */
+/** Receivers read only the kind, and nobody acknowledges any more. @level 2 */
 export const BUSY_NOTICE: Codec<Notice> = variants('kind', {
   busy: [1, { id: varint, durationMs: varint, hasPulses: fromLevel(3, flag) }],
   acknowledged: [2, { id: varint }],
@@ -73,14 +70,11 @@ function buildFrame(header: FrameHeader, kind: MessageKind, ...parts: Uint8Array
 
 function buildFrames(header: FrameHeader): PulseFrames {
   const level = getLevel(header);
-  const hasPulses = level >= MESSAGE_LEVELS[MESSAGE.pulse]!;
   const toFrame = (notice: Notice) => buildFrame(header, MESSAGE.busy, encode(BUSY_NOTICE, notice, level));
-  const durationMs = hasPulses ? MAX_WORK_MS : BRIEF_NOTICE_MS;
-  const busy = toFrame({ kind: 'busy', id: 0, durationMs, hasPulses });
-  // Level 2 has no pulses, so a brief notice is repeated there.
+  const busy = toFrame({ kind: 'busy', id: 0, durationMs: MAX_WORK_MS, hasPulses: true });
   return {
     busy,
-    pulse: hasPulses ? buildFrame(header, MESSAGE.pulse) : busy,
+    pulse: buildFrame(header, MESSAGE.pulse),
     done: toFrame({ kind: 'done' }),
   };
 }
@@ -143,7 +137,6 @@ export class Pulses {
     if (last?.header === header && last.routeChanges === routeChanges && nowMs - last.atMs < RENEW_AFTER_MS)
       return;
     this.#ordered = { header, routeChanges, atMs: nowMs };
-    if (getLevel(header) < MESSAGE_LEVELS[MESSAGE.busy]!) return;
     const order = this.#buildOrder(header);
     if (this.#thread === undefined && order.size > 0 && nowMs >= this.#nextStartMs)
       this.#start(nowMs, overdueMs);

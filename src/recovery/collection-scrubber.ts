@@ -5,9 +5,7 @@
  */
 
 import { getKeyMapping } from '../base/key-mapping.js';
-import { getLevel } from '../base/levels.js';
 import type { Logger } from '../base/logger.js';
-import type { NodeLevel } from '../base/node-level.js';
 import { RESTORE_MARK_KEY } from '../base/restore-mark.js';
 import type { CommandDefinition } from '../commands/definition.js';
 import { registeredCommand } from '../commands/registry.js';
@@ -26,7 +24,6 @@ const MAX_IN_FLIGHT = 64;
 export interface CollectionScrubberParts {
   readonly logs: { allData(): Iterable<{ readonly machine: GroupStateMachine }> };
   readonly router: Route;
-  readonly level: Pick<NodeLevel, 'inUse'>;
   readonly logger: Logger;
 }
 
@@ -56,20 +53,13 @@ export class CollectionScrubber {
   }
 
   #correct(bucket: BucketDescription, key: Buffer, { isDamaged, ...miscount }: Finding): void {
-    const { level, logger } = this.#parts;
+    const { logger } = this.#parts;
     const fields = { bucket: bucket.name, key: formatWholeKey(key), ...miscount };
     // A correction would end the errors that tell readers of the loss, so it is left to the operator.
     if (isDamaged) {
       logger.warn(
         fields,
         'a collection has lost elements; delete or restore it, or keep the rest with QUOIN.RECOUNT',
-      );
-      return;
-    }
-    if (level.inUse < getLevel(RECOUNT)) {
-      logger.warn(
-        fields,
-        'the metadata of a collection disagrees with its elements; it is corrected once the cluster uses level 2',
       );
       return;
     }

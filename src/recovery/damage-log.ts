@@ -39,14 +39,6 @@ export class DamageLog implements DivergenceListener {
     );
   }
 
-  slotsWithheld(group: number): void {
-    this.#logger.warn(
-      { group },
-      'keys are in doubt, so new replicas and slot migrations wait: accept the loss before you add nodes ' +
-        '(see docs/operate/damage.md), or run `quoin cluster raise-level`',
-    );
-  }
-
   olderCopyAwaited(group: number, node: string): void {
     this.#logger.warn(
       { group },

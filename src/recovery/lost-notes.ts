@@ -10,7 +10,7 @@ import type { ClusterMap } from '../cluster/map.js';
 import { formatTableName, getTableRange, parseBucketId } from '../engine/disk/table-names.js';
 import { type EngineHost, noteName } from '../engine/engine-host.js';
 import type { KeyHashRange } from '../engine/record.js';
-import { DAMAGE_NOTE, type DamagedPart, DamageTracker, DOUBT_LEVEL } from '../engine/repair/damage.js';
+import { DAMAGE_NOTE, type DamagedPart, DamageTracker } from '../engine/repair/damage.js';
 import {
   decodeNoteLoss,
   encodeNoteLoss,
@@ -55,13 +55,12 @@ export function hasUnrecordedDoubts(notes: Notes): boolean {
   return decodeNoteLoss(notes.note(LOST_NOTES_NOTE)).names.length > 0;
 }
 
-/** Must be called before any engine is opened. Below `DOUBT_LEVEL` the affected tables of replicated logs count as wholly damaged. */
+/** Must be called before any engine is opened. */
 export async function recordDoubts(
   engines: EngineHost,
   map: ClusterMap | undefined,
   self: string,
   log: WriteAheadLog,
-  level: number,
 ): Promise<void> {
   const { names } = decodeNoteLoss(engines.note(LOST_NOTES_NOTE));
   const stored = engines.listTables().filter((table) => parseBucketId(table) !== undefined);
@@ -70,23 +69,16 @@ export async function recordDoubts(
     const list = TABLE_LISTS[engine];
     return list === undefined || includesName(names, list);
   });
-  const eventualTables = new Set(
-    map?.buckets.filter(({ quorum }) => quorum !== undefined).flatMap(listBucketTables),
-  );
   const notes = new Map<string, Buffer>();
   for (const table of new Set([...stored, ...unlisted.flatMap(listBucketTables)])) {
     const name = noteName(table, DAMAGE_NOTE);
     const damage = readDamage(engines, table);
     const range = getTableRange(table);
-    const mayDoubt = level >= DOUBT_LEVEL || soleTables.has(table) || eventualTables.has(table);
-    // Below that level a rebuild adds no doubt to a table that it distrusts, because it does not know the replicas.
-    if (!includesName(names, name) && !(mayDoubt && isWhollyDamaged(damage, range))) continue;
-    if (mayDoubt) damage.addDoubt(range, soleTables.has(table));
-    else damage.addRange(range.fromKeyHash, range.toKeyHash);
+    if (!includesName(names, name) && !isWhollyDamaged(damage, range)) continue;
+    damage.addDoubt(range, soleTables.has(table));
     notes.set(name, damage.encode());
   }
-  const logs = level >= DOUBT_LEVEL || soleTables.size > 0 ? log.groups() : [];
-  const logEnds = Object.fromEntries(logs.map((number) => [number, log.group(number).lastIndex()]));
+  const logEnds = Object.fromEntries(log.groups().map((number) => [number, log.group(number).lastIndex()]));
   await engines.commitNotes(notes.set(LOST_NOTES_NOTE, encodeNoteLoss({ names: [], logEnds })));
 }
 

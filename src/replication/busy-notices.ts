@@ -5,8 +5,6 @@
  * A node's pulse thread observes such work, and sends a notice, pulses and `done` (`peers/pulses.ts`). The notice holds only while
  * pulses arrive, so a node that stops during the work is replaced almost as soon as an idle one.
  *
- * Releases up to 0.6 predict their work. Their event loop sends a notice with a duration beforehand, and awaits an acknowledgement.
- *
  * Invariants:
  * - a notice only delays timeouts, by a bounded time. No safety property depends on it;
  * - a notice extends contact, and is not contact itself. It excuses a member only in a log in which that member was heard, in its
@@ -16,15 +14,14 @@ import { decode } from '../base/encoding/codec.js';
 import { type Clock, MAX_WORK_MS } from '../env/env.js';
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
 import type { PeerHub } from '../peers/peer-hub.js';
-import { BRIEF_NOTICE_MS, BUSY_NOTICE, PULSE_GROUP } from '../peers/pulses.js';
+import { BUSY_NOTICE } from '../peers/pulses.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { AbandonedRequests } from './abandoned-requests.js';
-import type { Driver } from './driver.js';
 import type { MessageReceiver } from './runtime.js';
 
 /** Work is observed once a tick is this late, or sooner if followers wait for less than four times as long. */
 const OVERDUE_MS = 100;
-/** After its work a node counts as busy for as long again. A node that predicts long work relies on at least this time. */
+/** After its work a node counts as busy for as long again. Work of this length is long, and later tasks do not shorten that time. */
 const MIN_RECOVERY_MS = 1000;
 /** A heartbeat that is due between two tasks may leave only after the second, so it may be missing for this many notices. */
 const NOTICES_PER_HEARTBEAT = 2;
@@ -32,7 +29,7 @@ const NOTICES_PER_HEARTBEAT = 2;
 const NOTICES_PER_RESPONSE = 3;
 /** Long work is often followed by several garbage collections. For at most this time they do not use up those notices. */
 const MAX_RESPONSE_GRACE_MS = 3000;
-/** A notice that promises pulses lapses after this time without one. */
+/** A notice lapses after this time without a pulse. */
 const PULSE_TIMEOUT_MS = 1000;
 
 const NO_STARTS: readonly number[] = [];
@@ -47,15 +44,14 @@ interface BusyPeriod {
   readonly startsMs: readonly number[];
   /** Since when this node had been busy itself when the notice arrived, so that the peer had nothing to respond to. */
   readonly unaskedSinceMs: number;
-  /** When the node last showed that it lives, or undefined if it has promised no pulses. */
+  /** When the node last showed that it lives, or undefined if it is this node. */
   pulsedAtMs: number | undefined;
 }
 
 interface BusyNoticesHost {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly peers: Pick<PeerHub, 'beginMessage' | 'endMessage' | 'sendMessage' | 'pulses'>;
-  readonly driver: Pick<Driver, 'schedule'>;
+  readonly peers: Pick<PeerHub, 'sendMessage' | 'pulses'>;
   readonly leaderSilenceMs?: number;
   /** Returns whether the topology has replicated logs. Without them no node is waited for, so no thread starts. */
   hasLogs(): boolean;
@@ -132,25 +128,17 @@ export class BusyNotices implements MessageReceiver {
     this.#longWork = { sinceMs: Math.min(period.startsMs[0]!, this.#dueMs), untilMs };
   }
 
-  receive(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
+  receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
     const nowMs = this.#host.clock.monotonicMs();
     const period = this.#busy.get(from);
     const isWorking = period?.blockedUntilMs === Number.POSITIVE_INFINITY && this.isBusy(from, nowMs);
     const notice = kind === MESSAGE.pulse ? undefined : decode(BUSY_NOTICE, body);
-    if (notice?.kind === 'acknowledged') return;
     if (notice?.kind === 'busy') this.#noteOwnWork();
     if (notice?.kind === 'done') {
       // A notice that has lapsed says nothing about how long the work took.
       if (isWorking) this.#beginRecovery(period, nowMs, nowMs - period.sinceMs);
       else this.#busy.delete(from);
-    } else if (notice !== undefined && group !== PULSE_GROUP) {
-      this.#noteBusy(from, nowMs, {
-        untilMs: nowMs + notice.durationMs + MIN_RECOVERY_MS,
-        pulsedAtMs: notice.hasPulses === true ? nowMs : undefined,
-        minRecoveryMs: notice.durationMs <= BRIEF_NOTICE_MS ? 0 : MIN_RECOVERY_MS,
-      });
-      this.#acknowledge(from, notice.id);
-    } else if (notice !== undefined && !isWorking) {
+    } else if (notice?.kind === 'busy' && !isWorking) {
       // The notice may have waited in its socket while this node was stalled. A repeated one counts as a pulse.
       this.#noteBusy(from, this.#polledAtMs, {
         untilMs: nowMs + MAX_WORK_MS,
@@ -159,16 +147,6 @@ export class BusyNotices implements MessageReceiver {
       });
     }
     if (period?.pulsedAtMs !== undefined) period.pulsedAtMs = nowMs;
-  }
-
-  #acknowledge(to: NodeId, id: number): void {
-    const { peers, driver } = this.#host;
-    const writer = peers.beginMessage(to, MESSAGE.busy, 0);
-    if (writer === undefined) return;
-    BUSY_NOTICE.write(writer, { kind: 'acknowledged', id });
-    // An acknowledgement must not wait behind a large entry.
-    peers.endMessage(to, false);
-    driver.schedule();
   }
 
   #noteBusy(

@@ -8,9 +8,7 @@
  * Invariant: members that all starve from the same moment have reported it before their leader would hand over.
  */
 import type { Logger } from '../base/logger.js';
-import type { NodeLevel } from '../base/node-level.js';
 import type { Pulses } from '../peers/pulses.js';
-import { APPLIED_INDEX_LEVEL } from './log/leadership/member-lag.js';
 
 /** The difference between these two is longer than the interval of the members' reports. */
 const REPORT_AFTER_MS = 1500;
@@ -27,7 +25,6 @@ const RELAPSE_MS = 60_000;
 
 interface StarvationHost {
   readonly peers: { readonly pulses: Pick<Pulses, 'starvedMs'> };
-  readonly level: Pick<NodeLevel, 'inUse'>;
   readonly logger: Logger;
 }
 
@@ -48,10 +45,9 @@ export class Starvation {
   }
 
   tick(nowMs: number): void {
-    const { peers, level, logger } = this.#host;
+    const { peers, logger } = this.#host;
     this.#nowMs = nowMs;
-    // Without reports, the lead would return to a preferred member that starves.
-    this.#starvedMs = level.inUse < APPLIED_INDEX_LEVEL ? 0 : peers.pulses.starvedMs;
+    this.#starvedMs = peers.pulses.starvedMs;
     if (this.#starvedMs < REPORT_AFTER_MS) return;
     if (!this.isStarving) this.#begin(nowMs);
     this.#starvedAtMs = nowMs;

@@ -51,8 +51,8 @@ export interface ReplicaReport {
 export interface ReplicaSurveyor {
   /** Returns the numbers of a group's logs. A ring has none. */
   listLogs(map: ClusterMap, group: number): readonly number[];
-  /** Resolves with the replicas of those nodes that respond in time. They are undefined for a node of 0.8 or earlier. */
-  survey(nodes: readonly NodeId[]): Promise<ReadonlyMap<NodeId, readonly ReplicaReport[] | undefined>>;
+  /** Resolves with the replicas of those nodes that respond in time. */
+  survey(nodes: readonly NodeId[]): Promise<ReadonlyMap<NodeId, readonly ReplicaReport[]>>;
 }
 
 /** The parts of a node that its topology uses. */

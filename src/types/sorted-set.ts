@@ -6,8 +6,10 @@
  *
  * Every range, whether of ranks, scores or members, becomes a span of ranks first.
  */
+
 import type { ByteSpan } from '../base/encoding/byte-span.js';
 import { copyBytes } from '../base/encoding/short-bytes.js';
+import { readsScoresFromOrder } from '../base/legacy/entry-rules.js';
 import type { KeySpace } from '../keyspace/key-space.js';
 import { ErrorReply } from '../keyspace/reply.js';
 import {
@@ -29,8 +31,6 @@ import {
 
 const SCORES = 1;
 export const ORDER = 2;
-/** Replicas of an older release read each score's record, and so may answer otherwise for a set that has lost some. */
-const SCORES_FROM_ORDER_LEVEL = 3;
 /** Reading fewer scores costs less than counting them. */
 const MIN_TRUSTING_MEMBERS = 4;
 const NOTHING = Buffer.alloc(0);
@@ -248,7 +248,7 @@ export class SortedSet {
 
   /** Like `forEachMember`, without the scores. */
   forEachName(span: Span, isReverse: boolean, visit: (member: ByteSpan) => void): void {
-    if (this.#collection.level < SCORES_FROM_ORDER_LEVEL) this.forEachMember(span, isReverse, visit);
+    if (!readsScoresFromOrder(this.#collection.level)) this.forEachMember(span, isReverse, visit);
     else
       this.#forEachInOrder(span, isReverse, span.end - span.first, (name) => visit(name.skip(SCORE_BYTES)));
   }
@@ -263,7 +263,7 @@ export class SortedSet {
 
   /** Returns whether the scores in the order may be used without a look at their records, which finds those that are lost. */
   #hasAllScores(): boolean {
-    return this.#collection.level >= SCORES_FROM_ORDER_LEVEL && this.scores.size === this.size;
+    return readsScoresFromOrder(this.#collection.level) && this.scores.size === this.size;
   }
 
   all(): SortedSetMember[] {

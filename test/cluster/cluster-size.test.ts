@@ -9,7 +9,7 @@ import { describeNode } from '../support/fakes/fake-node.js';
 const buildNode = (id: string): NodeDescription => ({ ...describeNode(id), grpc: `${id}:9001` });
 
 function buildMap(nodes: number, highestLevel: number): ClusterMap {
-  const release = { ...THIS_RELEASE, highestLevel };
+  const release = { ...THIS_RELEASE, lowestLevel: highestLevel, highestLevel };
   return firstMap({
     clusterName: 'test',
     nodes: Array.from({ length: nodes }, (_, index) => ({ ...buildNode(`n${index}`), release })),
@@ -37,8 +37,8 @@ test('the 129th node gets the first wide ordinal, except on a ring, whose nodes 
   expect(applyAddNode(map, { ...buildNode('new'), ordinal: 5 }).changed).toBeUndefined();
 });
 
-test('only large clusters at level 2 use an overlay and wide ordinals', () => {
+test('only large clusters use an overlay, and from level 2 on wide ordinals', () => {
   const maps = [buildMap(128, 1), buildMap(12, 2), buildMap(13, 2), buildMap(97, 2)];
-  expect(maps.map(usesOverlay)).toEqual([false, false, true, true]);
+  expect(maps.map(usesOverlay)).toEqual([true, false, true, true]);
   expect(maps.map(hasWideOrdinals)).toEqual([false, false, false, true]);
 });

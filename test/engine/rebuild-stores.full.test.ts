@@ -168,14 +168,14 @@ test.each([
     while (bytes.includes(marker)) bytes[bytes.indexOf(marker)]! ^= 1;
     writeFileSync(file, bytes);
     expect(readKeptNote({ directory, clock, disk }, 'group/1') !== undefined).toBe(resumes);
-    expect(await rebuildStores({ directory, clock, disk }, 4)).toMatchObject({ hasMissingNotes: true });
+    expect(await rebuildStores({ directory, clock, disk })).toMatchObject({ hasMissingNotes: true });
     const rebuilt = host();
     await rebuilt.recover();
     expect(rebuilt.note('group/1') !== undefined).toBe(resumes);
     if (!resumes) {
       const { keyHash, key } = writeOf('key', '');
       expect(() => rebuilt.open(BUCKET).get(keyHash, key)).toThrow(RecordDamaged);
-      expect(DamageTracker.decode(rebuilt.note('engine/3/damage')).hasDoubt(keyHash)).toBe(false);
+      expect(DamageTracker.decode(rebuilt.note('engine/3/damage')).hasDoubt(keyHash)).toBe(true);
       expect(readdirSync(join(directory, 'redo.damaged'))).toEqual(['3.000001']);
     }
     await rebuilt.close();

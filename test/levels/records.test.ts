@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { contentsOf, differencesFrom, RECORDS, readSources } from '../../scripts/levels/level-contents.js';
-import { FIRST_LEVEL, HIGHEST_LEVEL, LOWEST_LEVEL } from '../../src/base/levels.js';
+import { HIGHEST_LEVEL, LOWEST_LEVEL } from '../../src/base/levels.js';
 import { COMPILED } from '../support/compiled-sources.js';
 
 const RELEASED = readdirSync(RECORDS).flatMap(
@@ -20,9 +20,11 @@ test.each(RELEASED)('level %i has what it had when it was released', (level) => 
   expect(differencesFrom(recorded, contentsOf(level, SOURCES)), advice).toEqual([]);
 });
 
-test('this release speaks every released level, and the levels of all that it has', () => {
+test('this release speaks the latest released level, and the levels of all that it has', () => {
   const latest = Math.max(...RELEASED);
-  expect(LOWEST_LEVEL, 'the data of every release must open').toBe(FIRST_LEVEL);
+  expect(LOWEST_LEVEL, 'the last release must be able to share a cluster with this one').toBeLessThanOrEqual(
+    latest,
+  );
   expect([latest, latest + 1]).toContain(HIGHEST_LEVEL);
   const beyond = differencesFrom(
     contentsOf(HIGHEST_LEVEL, SOURCES),

@@ -11,7 +11,6 @@ import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/no
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
-const LEVEL_1 = { version: 'older', lowestLevel: 1, highestLevel: 1 };
 const PUSH = "return redis.call('rpush', KEYS[1], ARGV[1])";
 /** In the simulator this takes a few election timeouts. */
 const SLOW = "for i = 1, 1100 do redis.call('ping') end";
@@ -209,16 +208,13 @@ describe('a bucket with a memory bound', () => {
   });
 });
 
-describe.each([
-  ['level 1', { release: LEVEL_1 }],
-  ['the highest level', {}],
-])('at %s', (_level, options) => {
+describe('after a failover', () => {
   test.each<[string, number, Word[]]>([
     ['LPOP', 70_000, ['LPOP', 'jobs']],
     ['LPOP', 3_000_000, ['LPOP', 'jobs']],
     ['a script', 70_000, evalWords("return redis.call('lpop', KEYS[1])", 'jobs')],
   ])('the successor of a leader repeats the reply of %s with %i bytes', async (_name, sizeBytes, words) => {
-    const { world, leader, follower } = await startCluster({}, options);
+    const { world, leader, follower } = await startCluster();
     const job = 'j'.repeat(sizeBytes);
     await world.run(follower, ['RPUSH', 'jobs', job, 'next']);
     const session = { session: '00000000000000ab', sequence: 1, acknowledgedBelow: 1 };

@@ -116,7 +116,7 @@ posixTest(
     const directory = createTestDirectory();
     await openLmdb(directory).close();
     const calls = await traceSyncs(directory);
-    await rebuildLmdb({ directory, disk: new RealDisk(), clock: new RealClock() }, 1);
+    await rebuildLmdb({ directory, disk: new RealDisk(), clock: new RealClock() });
     expect(calls.slice(-4)).toEqual(['rename to data.mdb.damaged', 'sync .', 'rename to data.mdb', 'sync .']);
   },
 );

@@ -101,18 +101,6 @@ describe('in a managed cluster', () => {
     await scenario.expectAllKeys();
   });
 
-  test('no recovery is advised because a node of 0.8 reports no replicas', async () => {
-    const scenario = await Scenario.start(3);
-    const { reports } = scenario.node(1).status;
-    for (const request of reports.writers.keys()) reports.writers.set(request, () => '{}');
-    await scenario.startEmpty(2);
-    const { status } = scenario.node(0);
-    await scenario.world.until('it is refilled', () => {
-      expect(status.renewals.getWaitReason('n3')).toBeUndefined();
-      return scenario.node(2).status.ready();
-    });
-  });
-
   test('a waiting node is admitted only if the loss is accepted', async () => {
     const scenario = await Scenario.start(5);
     const [survivor, first, second] = scenario.listHolders();

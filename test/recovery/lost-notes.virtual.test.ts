@@ -1,12 +1,12 @@
 /** Whole nodes in virtual time whose stores have lost both copies of their lists of damage, and with them all trace of one key. */
 
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
+import { createOldRelease } from '../../sim/faults/updates.js';
 import { changeLimits } from '../../sim/limits.js';
 import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
 import { THIS_RELEASE } from '../../src/base/levels.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { splitAddress } from '../../src/base/network/address.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { recordChecksum } from '../../src/engine/checksum.js';
 import { formatTableName, getTableRange } from '../../src/engine/disk/table-names.js';
@@ -15,7 +15,6 @@ import { DAMAGE_NOTE, DamageTracker } from '../../src/engine/repair/damage.js';
 import { FILES_NOTE } from '../../src/engine/sequential/files-note.js';
 import { acceptLosses, listUnknownLosses } from '../../src/recovery/lost-notes.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
-import { variants } from '../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const DAMAGED: unknown = expect.stringMatching(/^-ERR .*damaged/);
@@ -30,13 +29,12 @@ class Scene {
   readonly world: NodeWorld;
   options: StartOptions;
 
-  constructor(kind: keyof typeof BUCKETS, count: number, highestLevel = THIS_RELEASE.highestLevel) {
+  constructor(kind: keyof typeof BUCKETS, count: number) {
     this.world = new NodeWorld(`lost notes ${kind}`, count);
     const quorum = kind === 'eventual' && count === 1 ? { quorum: { n: 1, r: 1, w: 1 } } : {};
     this.options = {
       buckets: [{ ...BUCKETS[kind], ...quorum }],
       rebuildsStores: true,
-      release: { ...THIS_RELEASE, highestLevel },
       quorum: { timeoutMs: 500 },
     };
   }
@@ -90,15 +88,11 @@ class Scene {
 }
 
 const KINDS = ['together', 'memory', 'primary', 'eventual'] as const;
-const KINDS_AT_LEVELS = [
-  ...variants(KINDS).map((kind) => [kind, 4] as const),
-  ...KINDS.map((kind) => [kind, 5] as const),
-];
 
-test.each(KINDS_AT_LEVELS)(
-  'a sole copy (%s) at level %i serves what it has, and doubts the rest until the loss is accepted',
-  async (kind, level) => {
-    const scene = await new Scene(kind, 1, level).fill();
+test.each(KINDS)(
+  'a sole copy (%s) serves what it has, and doubts the rest until the loss is accepted',
+  async (kind) => {
+    const scene = await new Scene(kind, 1).fill();
     scene.damage(0);
     await scene.start(0);
     const reads = ['get destroyed', 'exists destroyed', 'dbsize', 'keys *', 'scan 0'];
@@ -122,8 +116,8 @@ test.each(KINDS_AT_LEVELS)(
   },
 );
 
-test.each([4, 5])('a sole copy at level %i repeats the writes from before the doubt arose', async (level) => {
-  const scene = await new Scene('together', 1, level).fill();
+test('a sole copy repeats the writes from before the doubt arose', async () => {
+  const scene = await new Scene('together', 1).fill();
   expect(await scene.run('incr counter')).toBe(1);
   expect(await scene.run('renamenx kept renamed')).toBe(1);
   scene.damage(0);
@@ -135,8 +129,8 @@ test.each([4, 5])('a sole copy at level %i repeats the writes from before the do
   }
 });
 
-test.each([4, 5])('a sole copy at level %i repeats each write once on salvaged files', async (level) => {
-  const scene = await new Scene('memory', 1, level).fill();
+test('a sole copy repeats each write once on salvaged files', async () => {
+  const scene = await new Scene('memory', 1).fill();
   const { world } = scene;
   await scene.run('rpush list a b');
   await world.pass(3000);
@@ -163,7 +157,7 @@ test.each([4, 5])('a sole copy at level %i repeats each write once on salvaged f
     .put(keyHash, key, value, version, 0, recordChecksum(key, value));
   for (const table of [bucket, { id: toElementsBucketId(bucket.id) }].map(formatTableName)) {
     const damage = new DamageTracker();
-    damage.distrust(getTableRange(table), level);
+    damage.distrust(getTableRange(table));
     contents.notes.set(noteName(table, DAMAGE_NOTE), damage.encode());
   }
   contents.loseNote(FILES_NOTE);
@@ -179,58 +173,49 @@ test.each([4, 5])('a sole copy at level %i repeats each write once on salvaged f
   expect(await scene.run('lrange list 0 -1')).toEqual(['b', 'c']);
 });
 
-test.each([4, 5])(
-  'eventual replicas that are all in doubt at level %i stay so until each accepts',
-  async (level) => {
-    const scene = await new Scene('eventual', 3, level).fill();
-    for (const number of [0, 1, 2]) scene.damage(number);
-    await scene.start(0, 1, 2);
-    await scene.world.pass(5000);
-    for (const number of [0, 1, 2]) {
-      expect(await scene.run('get kept', number)).toBe('1');
-      for (const command of ['get destroyed', 'dbsize'])
-        expect(await scene.run(command, number)).toEqual(DAMAGED);
-    }
-    for (const number of [0, 1, 2]) await scene.acceptLoss(number);
-    expect([await scene.run('get destroyed'), await scene.run('dbsize')]).toEqual([null, 1]);
-  },
-);
+test('eventual replicas that are all in doubt stay so until each accepts', async () => {
+  const scene = await new Scene('eventual', 3).fill();
+  for (const number of [0, 1, 2]) scene.damage(number);
+  await scene.start(0, 1, 2);
+  await scene.world.pass(5000);
+  for (const number of [0, 1, 2]) {
+    expect(await scene.run('get kept', number)).toBe('1');
+    for (const command of ['get destroyed', 'dbsize'])
+      expect(await scene.run(command, number)).toEqual(DAMAGED);
+  }
+  for (const number of [0, 1, 2]) await scene.acceptLoss(number);
+  expect([await scene.run('get destroyed'), await scene.run('dbsize')]).toEqual([null, 1]);
+});
 
-test.each(KINDS_AT_LEVELS)(
-  'a replica (%s) at level %i gets the missing key from the others',
-  async (kind, level) => {
-    const scene = await new Scene(kind, 3, level).fill();
-    const { world } = scene;
-    scene.damage(1);
-    await scene.start(1);
-    const node = world.nodes.get(1)!;
-    await world.pass(200);
-    await world.until('it is repaired', () => {
-      const { damagedParts, slotsMissing } = node.status.counters();
-      return damagedParts + slotsMissing === 0;
-    });
-    for (const other of [0, 2]) world.crash(other);
-    const read = (key: string) => world.run(node, ['get', key], { consistency: 'stale', quorum: { r: 1 } });
-    expect([await read('kept'), await read('destroyed'), await read('never')]).toEqual(['1', '1', null]);
-  },
-);
+test.each(KINDS)('a replica (%s) gets the missing key from the others', async (kind) => {
+  const scene = await new Scene(kind, 3).fill();
+  const { world } = scene;
+  scene.damage(1);
+  await scene.start(1);
+  const node = world.nodes.get(1)!;
+  await world.pass(200);
+  await world.until('it is repaired', () => {
+    const { damagedParts, slotsMissing } = node.status.counters();
+    return damagedParts + slotsMissing === 0;
+  });
+  for (const other of [0, 2]) world.crash(other);
+  const read = (key: string) => world.run(node, ['get', key], { consistency: 'stale', quorum: { r: 1 } });
+  expect([await read('kept'), await read('destroyed'), await read('never')]).toEqual(['1', '1', null]);
+});
 
-test.each([4, 5])(
-  'replicas that are all in doubt at level %i pool their records, and agree',
-  async (level) => {
-    const scene = await new Scene('together', 3, level).fill();
-    const { world } = scene;
-    for (const number of [0, 1, 2]) scene.damage(number, number === 1 ? 'kept' : 'destroyed');
-    await scene.start(0, 1, 2);
-    await world.pass(10_000);
-    expect(await scene.run('incr kept')).toBe(2);
-    await world.pass(500);
-    for (const node of world.nodes.values()) {
-      const read = (key: string) => world.run(node, ['get', key], { consistency: 'stale' });
-      expect([await read('kept'), await read('destroyed'), await read('never')]).toEqual(['2', '1', DAMAGED]);
-    }
-  },
-);
+test('replicas that are all in doubt pool their records, and agree', async () => {
+  const scene = await new Scene('together', 3).fill();
+  const { world } = scene;
+  for (const number of [0, 1, 2]) scene.damage(number, number === 1 ? 'kept' : 'destroyed');
+  await scene.start(0, 1, 2);
+  await world.pass(10_000);
+  expect(await scene.run('incr kept')).toBe(2);
+  await world.pass(500);
+  for (const node of world.nodes.values()) {
+    const read = (key: string) => world.run(node, ['get', key], { consistency: 'stale' });
+    expect([await read('kept'), await read('destroyed'), await read('never')]).toEqual(['2', '1', DAMAGED]);
+  }
+});
 
 test.each([1, 3])(
   'deleting a key in doubt on %i nodes ends the doubt, and does not count the key',
@@ -266,56 +251,8 @@ test('a snapshot carries the deletion of a key in doubt, which changes no record
   expect(await world.run(world.nodes.get(2)!, ['get', 'destroyed'], { consistency: 'stale' })).toBe('1');
 });
 
-/** Puts the only node of a cluster at level 4 in doubt. Returns a function that counts the placeholders which any node has received. */
-async function doubtFirstNode(scene: Scene): Promise<() => number> {
-  await scene.start(0);
-  for (const key of ['kept', 'destroyed']) await scene.run(`set ${key} 1`);
-  await scene.world.pass(3000);
-  scene.damage(0);
-  await scene.configure({ release: THIS_RELEASE, raiseLevelAfterMs: Number.POSITIVE_INFINITY }).start(0);
-  const imports = vi.spyOn(DamageTracker.prototype, 'addDescribed');
-  onTestFinished(() => imports.mockRestore());
-  return () => imports.mock.calls.length;
-}
-
-test('a sole copy in doubt keeps serving while its new replica waits for level 5', async () => {
-  const scene = new Scene('primary', 2, 4);
-  const { world } = scene;
-  const [first, second] = world.machines.map(({ address }) => `${splitAddress(address).host}:8001`);
-  const shard = { name: 'shard0', address: first!, replicas: [] };
-  const buckets = [{ ...SPREAD_BUCKET, replication: 'primary', primary: { acks: 1 } }] as const;
-  const countImports = await doubtFirstNode(scene.configure({ shards: [shard], buckets }));
-  scene.configure({ shards: [{ ...shard, replicas: [second!] }] });
-  for (let starts = 0; starts < 2; starts++) {
-    for (const number of [...world.nodes.keys()]) world.crash(number);
-    for (const number of [0, 1]) await world.settled(world.start(number, scene.options));
-    await world.pass(3000);
-  }
-  expect(countImports()).toBe(0);
-  expect([await scene.run('incr kept'), await scene.run('incr destroyed')]).toEqual([2, DAMAGED]);
-
-  await world.settled(world.nodes.get(0)!.admin.level.raise());
-  await world.pass(5000);
-  world.crash(0);
-  const read = (key: string) => world.run(world.nodes.get(1)!, ['get', key], { consistency: 'stale' });
-  expect([await read('kept'), await read('destroyed')]).toEqual(['2', DAMAGED]);
-});
-
-test('slots in doubt are neither sent nor frozen below level 5', async () => {
-  const scene = new Scene('memory', 2, 4);
-  const { world } = scene;
-  const countImports = await doubtFirstNode(
-    scene.configure({ join: [world.machines[0]!.address], replicas: 1 }),
-  );
-  await world.settled(world.start(1, scene.options));
-  await world.pass(4000);
-  expect(countImports()).toBe(0);
-  expect(world.nodes.get(0)!.status.map()!.moves?.length).toBeGreaterThan(0);
-  for (let key = 0; key < 100; key++) expect(await scene.run(`set ${key} 1`)).toBe('+OK');
-});
-
 test('a copy in doubt to which an earlier version has added replicas takes their state', async () => {
-  const scene = await new Scene('together', 3, 4).fill();
+  const scene = await new Scene('together', 3).configure({ release: createOldRelease(4) }).fill();
   const { world } = scene;
   const table = formatTableName(world.nodes.get(1)!.data.bucketByName('default')!);
   world.crash(1);
@@ -324,7 +261,8 @@ test('a copy in doubt to which an earlier version has added replicas takes their
   world.contents[1]!.notes.set(noteName(table, DAMAGE_NOTE), damage.encode());
   await world.pass(2000);
   expect(await scene.run('incr new')).toBe(1);
-  await scene.start(1);
+  for (const other of [0, 2]) world.crash(other);
+  await scene.configure({ release: THIS_RELEASE }).start(0, 1, 2);
   await world.pass(2000);
   for (const other of [0, 2]) world.crash(other);
   const read = (key: string) => world.run(world.nodes.get(1)!, ['get', key], { consistency: 'stale' });
@@ -341,4 +279,4 @@ test('a slot in doubt remembers a limited number of deletions', () => {
   expect([4 * limit, 4 * limit + 4].map((keyHash) => restored.hasDoubt(keyHash))).toEqual([false, true]);
 });
 
-testCaughtBugs({ 'lost-damage-list-is-empty': 'a replica (together) at level 5' });
+testCaughtBugs({ 'lost-damage-list-is-empty': 'a replica (together)' });

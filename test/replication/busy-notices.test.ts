@@ -14,7 +14,6 @@ test('a node counts as busy although its work counter grows between any two read
     self: 'n1',
     clock,
     peers,
-    driver: { schedule: () => {} },
     hasLogs: () => true,
   });
   busy.planTick(clock.monotonicMs());

@@ -64,12 +64,8 @@ test('a node with a full disk runs scripts that only delete', async () => {
   expect(await run(['DBSIZE'])).toBe(0);
 });
 
-test.each([
-  ['bucket', 4],
-  ['disk', 4],
-  ['bucket', 3],
-])('a full %s accepts cleanups and lease renewals from level 4 on (%i)', async (full, highestLevel) => {
-  const { run, fill } = await startNode({ ...THIS_RELEASE, highestLevel });
+test.each(['bucket', 'disk'])('a full %s accepts cleanups and lease renewals', async (full) => {
+  const { run, fill } = await startNode();
   await run(['HSET', 'h', 'f', 1]);
   await run(['XGROUP', 'CREATE', 's', 'g', '$', 'MKSTREAM']);
   const [fencingToken] = (await run(['quoin.lock', 'lock', 0, 60_000])) as [number];
@@ -100,8 +96,5 @@ test.each([
     [['XGROUP', 'SETID', 's', 'g', 0], '+OK'],
     [['XGROUP', 'DESTROY', 's', 'g'], 1],
   ];
-  for (const [words, reply] of cleanups)
-    expect(await run(words), words.join(' ')).toEqual(
-      highestLevel < 4 ? expect.stringMatching(rejected) : reply,
-    );
+  for (const [words, reply] of cleanups) expect(await run(words), words.join(' ')).toEqual(reply);
 });

@@ -55,12 +55,6 @@ test.each(['raft', 'mencius', 'primary'] as const)(
   },
 );
 
-test('read-only scripts and MULTI go through the log at level 3', async () => {
-  const { client, send } = await open({}, { release: { version: 'older', lowestLevel: 1, highestLevel: 3 } });
-  expect(await send(client, EVAL)).toEqual({ replies: ['1'], logged: 1 });
-  expect(await send(client, ...multi('GET k'))).toEqual({ replies: [['1']], logged: 1 });
-});
-
 test('read-only scripts and MULTI go through the log with stale reads, PUBLISH or WATCH', async () => {
   const { follower, client, connect, send } = await open();
   const stale = await connect(follower, 'READONLY STALE');

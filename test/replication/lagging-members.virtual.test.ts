@@ -2,20 +2,17 @@
 
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { patchGetter, patchMethod } from '../../sim/patch.js';
-import { THIS_RELEASE } from '../../src/base/levels.js';
 import { DeferredTakeover } from '../../src/replication/log/leadership/deferred-takeover.js';
 import { MemberLag } from '../../src/replication/log/leadership/member-lag.js';
-import { variants } from '../support/effort.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 type Replication = 'raft' | 'primary' | 'mencius';
 
 /** `first` is the group's leader. */
-async function startCluster(replication: Replication, highestLevel: number) {
+async function startCluster(replication: Replication) {
   const world = new NodeWorld('lag', 3);
   const options: StartOptions = {
     buckets: [{ ...SPREAD_BUCKET, engine: 'lmdb', keys: 'together', replication }],
-    release: { ...THIS_RELEASE, highestLevel },
     electionTimeoutMs: 1000,
   };
   await world.startAll(options);
@@ -57,8 +54,8 @@ async function startCluster(replication: Replication, highestLevel: number) {
 }
 
 /** The preferred leader returns with a backlog of 8 s. */
-async function returnWithBacklog(replication: Replication, level: number) {
-  const cluster = await startCluster(replication, level);
+async function returnWithBacklog(replication: Replication) {
+  const cluster = await startCluster(replication);
   const { world, options, first, second, write, observe, slowDown } = cluster;
   world.crash(first, 'keep');
   for (let key = 0; key < 40; key++) await write(second, `cold${key}`);
@@ -69,36 +66,29 @@ async function returnWithBacklog(replication: Replication, level: number) {
 }
 
 /** One read of the leader's disk hangs. */
-async function hangLeader(replication: Replication, level: number) {
-  const cluster = await startCluster(replication, level);
+async function hangLeader(replication: Replication) {
+  const cluster = await startCluster(replication);
   const { world, first, second, observe, slowDown } = cluster;
   slowDown(first, 60_000);
   world.submit(world.nodes.get(second)!, ['SET', 'cold', 1]);
   return { ...cluster, ...(await observe(second, 8000)) };
 }
 
-describe.each([5, 4])('at level %i', (level) => {
-  // Outside a campaign, only the shipped replication runs at the older level.
-  const count = level === 5 ? Number.POSITIVE_INFINITY : 1;
-
-  test.each(variants(['raft', 'mencius'] as const, count))(
+describe('a leader that lags', () => {
+  test.each(['raft', 'mencius'] as const)(
     'a returning %s leader leads once it has applied its backlog',
     async (replication) => {
-      const { world, first, second, waitMs, leaders, findLeader } = await returnWithBacklog(
-        replication,
-        level,
-      );
+      const { world, first, second, waitMs, leaders, findLeader } = await returnWithBacklog(replication);
       expect(leaders).not.toContain(first);
-      // Without reports the leader has to try, which holds writes for an election timeout.
-      expect(waitMs).toBeLessThan(level === 5 ? 200 : 1300);
+      expect(waitMs).toBeLessThan(200);
       await world.until('the first member leads', () => findLeader(second) === first, 12_000);
     },
   );
 
-  test.each(variants(['raft', 'primary', 'mencius'] as const, count))(
+  test.each(['raft', 'primary', 'mencius'] as const)(
     'a %s leader whose read hangs is replaced',
     async (replication) => {
-      const { second, third, waitMs, findLeader } = await hangLeader(replication, level);
+      const { second, third, waitMs, findLeader } = await hangLeader(replication);
       expect([second, third]).toContain(findLeader(second));
       expect(waitMs).toBeLessThan(4500);
     },
@@ -114,7 +104,7 @@ describe.each([1, 2])('when follower %i lags', (offset) => {
   ] as const)(
     'the other follower takes over from a %s leader that %s',
     async (replication, fault, withinMs) => {
-      const { world, first, write, findLeader, slowDown } = await startCluster(replication, 5);
+      const { world, first, write, findLeader, slowDown } = await startCluster(replication);
       const [lagging, healthy] = [(first + offset) % 3, (first + 3 - offset) % 3];
       slowDown(lagging, 60_000);
       await write(healthy, 'cold');
@@ -130,7 +120,7 @@ describe.each([1, 2])('when follower %i lags', (offset) => {
 });
 
 test('members that all lag keep their leader, and still elect one when it dies', async () => {
-  const { world, first, second, third, findLeader, slowDown } = await startCluster('raft', 5);
+  const { world, first, second, third, findLeader, slowDown } = await startCluster('raft');
   for (const number of [first, second, third]) slowDown(number, 60_000);
   world.submit(world.nodes.get(first)!, ['SET', 'cold', 1]);
   await world.pass(6000);
@@ -142,16 +132,17 @@ test('members that all lag keep their leader, and still elect one when it dies',
 describe('a planted bug is detected', () => {
   test('in a leader that ignores lag reports', async () => {
     onTestFinished(patchMethod(MemberLag.prototype, 'reported', () => () => {}));
-    expect((await returnWithBacklog('raft', 5)).waitMs).toBeGreaterThan(500);
+    expect((await returnWithBacklog('raft')).waitMs).toBeGreaterThan(500);
   });
 
-  test('in a member that takes over with a backlog', async () => {
+  test('in a member that takes over with a backlog that its leader has not heard of', async () => {
     onTestFinished(patchMethod(DeferredTakeover.prototype, 'holds', () => () => false));
-    expect((await returnWithBacklog('raft', 4)).waitMs).toBeGreaterThan(2000);
+    onTestFinished(patchMethod(MemberLag.prototype, 'reported', () => () => {}));
+    expect((await returnWithBacklog('raft')).waitMs).toBeGreaterThan(2000);
   });
 
   test('in a leader that stays although it is far behind', async () => {
     onTestFinished(patchGetter(MemberLag.prototype, 'isFarBehind', () => false));
-    expect((await hangLeader('raft', 5)).waitMs).toBeGreaterThan(8000);
+    expect((await hangLeader('raft')).waitMs).toBeGreaterThan(8000);
   });
 });

@@ -66,15 +66,6 @@ test('a busy leader keeps its term although its pulse links reset and its follow
   expect([replies, listTerms()]).toEqual([[1], terms]);
 });
 
-test('a busy leader keeps its term at level 2, which has no pulses', async () => {
-  const release = { version: 'older', lowestLevel: 1, highestLevel: 2 };
-  const { world, beginWork, listTerms } = await startCluster({}, { release });
-  const terms = listTerms();
-  const replies = await beginWork();
-  await world.pass(5000);
-  expect([replies, listTerms()]).toEqual([[1], terms]);
-});
-
 test('a primary with acks 0 that was cut off during long work acknowledges nothing afterwards', async () => {
   const { world, number, others, leader, beginWork } = await startCluster({
     replication: 'primary',

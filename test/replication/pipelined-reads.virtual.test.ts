@@ -7,12 +7,12 @@ import type { Node } from '../../src/node/node.js';
 import { CommandBatches } from '../../src/replication/log/replica/command-batches.js';
 import { LogRoute } from '../../src/replication/log/routing/log-route.js';
 import type { ReadConsistency, Request } from '../../src/replication/request.js';
-import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain } from '../support/nodes/test-machine.js';
 
 /** Returns a function that sends a pipeline on one connection, and returns the first value of each reply. */
 function connect(world: NodeWorld, node: Node, consistency: ReadConsistency) {
-  const pipeline = new Pipeline({ level: node.status.level, submit: (request) => node.data.submit(request) });
+  const pipeline = new Pipeline({ submit: (request) => node.data.submit(request) });
   const client = {};
   return async (...lines: string[]): Promise<number[]> => {
     const values: number[] = [];
@@ -49,60 +49,56 @@ function connect(world: NodeWorld, node: Node, consistency: ReadConsistency) {
 const repeat = (count: number, ...lines: string[]): string[] =>
   Array.from({ length: count }, () => lines).flat();
 
-test.each<[string, Partial<BucketSpecification>, StartOptions]>([
-  ['raft', {}, {}],
-  ['mencius', { replication: 'mencius' }, {}],
-  ['primary', { replication: 'primary' }, {}],
-  ['spread keys', { keys: 'spread' }, {}],
-  ['level 3', {}, { release: { version: 'older', lowestLevel: 1, highestLevel: 3 } }],
-])(
-  'with %s, pipelined reads are monotonic, and only overtaken reads run again',
-  async (_name, bucket, options) => {
-    onTestFinished(() => void vi.restoreAllMocks());
-    const world = new NodeWorld('pipelined reads', 3);
-    const buckets = [{ ...SPREAD_BUCKET, keys: 'together', ...bucket } as BucketSpecification];
-    const nodes = await world.startAll({ buckets, ...options });
-    await world.run(nodes[0]!, ['SET', 'n', 1]);
-    // Leadership moves to the preferred members first.
-    await world.pass(2000);
-    const sent = vi.spyOn(LogRoute.prototype, 'submit');
-    const logged = vi.spyOn(CommandBatches.prototype, 'add');
-    const countSent = (key: string): number =>
-      sent.mock.calls.filter(([{ definition, args }]) => definition.name === 'get' && String(args[0]) === key)
-        .length;
-    let repeats = 0;
-    for (const node of nodes)
-      for (const consistency of ['linearizable', 'follower'] as const) {
-        const send = connect(world, node, consistency);
-        /** Sends the pipeline when a key has just expired, and lets other clients count after a delay. */
-        const race = async (delayMs: number, ...lines: string[]): Promise<void> => {
-          await world.run(node, ['SET', '{n}t', 1, 'PX', 5]);
-          await world.pass(6);
-          vi.clearAllMocks();
-          const values = send(...lines);
-          world.scheduler.schedule(delayMs, undefined, () => {
-            for (const other of nodes) world.submit(other, ['INCR', 'n']);
-          });
-          const counts = (await values).filter((value) => value !== 0);
-          expect(counts).not.toContain(Number.NaN);
-          expect(counts).toEqual([...counts].sort((left, right) => left - right));
-          await world.pass(20);
-        };
-        await race(0, ...repeat(50, 'GET n'));
-        expect(countSent('n')).toBe(50);
-        expect(logged.mock.calls.filter(([{ definition }]) => !definition.isWrite)).toEqual([]);
+test.each<[string, Partial<BucketSpecification>]>([
+  ['raft', {}],
+  ['mencius', { replication: 'mencius' }],
+  ['primary', { replication: 'primary' }],
+  ['spread keys', { keys: 'spread' }],
+])('with %s, pipelined reads are monotonic, and only overtaken reads run again', async (_name, bucket) => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  const world = new NodeWorld('pipelined reads', 3);
+  const buckets = [{ ...SPREAD_BUCKET, keys: 'together', ...bucket } as BucketSpecification];
+  const nodes = await world.startAll({ buckets });
+  await world.run(nodes[0]!, ['SET', 'n', 1]);
+  // Leadership moves to the preferred members first.
+  await world.pass(2000);
+  const sent = vi.spyOn(LogRoute.prototype, 'submit');
+  const logged = vi.spyOn(CommandBatches.prototype, 'add');
+  const countSent = (key: string): number =>
+    sent.mock.calls.filter(([{ definition, args }]) => definition.name === 'get' && String(args[0]) === key)
+      .length;
+  let repeats = 0;
+  for (const node of nodes)
+    for (const consistency of ['linearizable', 'follower'] as const) {
+      const send = connect(world, node, consistency);
+      /** Sends the pipeline when a key has just expired, and lets other clients count after a delay. */
+      const race = async (delayMs: number, ...lines: string[]): Promise<void> => {
+        await world.run(node, ['SET', '{n}t', 1, 'PX', 5]);
+        await world.pass(6);
+        vi.clearAllMocks();
+        const values = send(...lines);
+        world.scheduler.schedule(delayMs, undefined, () => {
+          for (const other of nodes) world.submit(other, ['INCR', 'n']);
+        });
+        const counts = (await values).filter((value) => value !== 0);
+        expect(counts).not.toContain(Number.NaN);
+        expect(counts).toEqual([...counts].sort((left, right) => left - right));
+        await world.pass(20);
+      };
+      await race(0, ...repeat(50, 'GET n'));
+      expect(countSent('n')).toBe(50);
+      expect(logged.mock.calls.filter(([{ definition }]) => !definition.isWrite)).toEqual([]);
 
-        for (const delayMs of [0, 0.5, 3]) {
-          await race(delayMs, 'MGET n {n}t', ...repeat(50, 'GET n', 'GET other'));
-          expect(countSent('other')).toBe(50);
-          expect([50, 100]).toContain(countSent('n'));
-          repeats += countSent('n') - 50;
+      for (const delayMs of [0, 0.5, 3]) {
+        await race(delayMs, 'MGET n {n}t', ...repeat(50, 'GET n', 'GET other'));
+        expect(countSent('other')).toBe(50);
+        expect([50, 100]).toContain(countSent('n'));
+        repeats += countSent('n') - 50;
 
-          // After a small reply before a write, the second read could be logged, and then not be repeated.
-          await send('GET {n}u', 'DEL {n}u');
-          await race(delayMs, 'MGET n {n}t', 'MGET n {n}u', 'DEL {n}u');
-        }
+        // After a small reply before a write, the second read could be logged, and then not be repeated.
+        await send('GET {n}u', 'DEL {n}u');
+        await race(delayMs, 'MGET n {n}t', 'MGET n {n}u', 'DEL {n}u');
       }
-    expect(repeats).toBeGreaterThan(0);
-  },
-);
+    }
+  expect(repeats).toBeGreaterThan(0);
+});

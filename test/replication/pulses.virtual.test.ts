@@ -1,13 +1,8 @@
 /** The pulse thread on whole nodes: any computing is waited for, and nothing else. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { encode } from '../../src/base/encoding/codec.js';
 import { MAX_WORK_MS } from '../../src/env/env.js';
 import type { Reply } from '../../src/keyspace/reply.js';
 import { LateWrites } from '../../src/node/failover/late-writes.js';
-import { MESSAGE } from '../../src/peers/frame.js';
-import { PeerHub } from '../../src/peers/peer-hub.js';
-import { BUSY_NOTICE } from '../../src/peers/pulses.js';
-import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { command, plain } from '../support/nodes/test-machine.js';
 
@@ -156,21 +151,6 @@ test('a node outside the group still knows a busy leader, and publishes to its s
   expect(follower.node.status.membership.states().map(({ state }) => state)).toContain('dead');
   expect(await world.settled(follower.node.data.channels.publish(channel, channel))).toBe(1);
   expect(receive).toHaveBeenCalledOnce();
-});
-
-test('a busy notice from an older release is acknowledged, and honoured for its duration', async () => {
-  const { world, leader, follower, other, measureLead } = await startCluster();
-  const flush = vi.spyOn(PeerHub.prototype, 'flush');
-  await world.pass(100);
-  const hub = (flush.mock.contexts as PeerHub[]).find((one) => !one.peerIds().includes(leader.node.id))!;
-  const receive = vi.spyOn(BusyNotices.prototype, 'receive');
-  const notice = encode(BUSY_NOTICE, { kind: 'busy', id: 7, durationMs: 3000, hasPulses: false }, 4);
-  for (const { node } of [follower, other]) hub.sendMessage(node.id, MESSAGE.busy, 0, notice);
-  await world.pass(50);
-  const acknowledgement = encode(BUSY_NOTICE, { kind: 'acknowledged', id: 7 });
-  expect(receive).toHaveBeenCalledWith(follower.node.id, MESSAGE.busy, 0, acknowledgement);
-  leader.process.busyUntilMs = world.scheduler.nowMs + 8000;
-  expect(await measureLead(8000)).toSatisfy((ledMs: number) => ledMs > 3000 && ledMs < 5000);
 });
 
 const RECENT = { maxStalenessMs: 60_000 };

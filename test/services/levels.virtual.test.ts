@@ -1,16 +1,19 @@
 /** Clusters of two releases: when their level rises, and what an older node does afterwards. */
+
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { createOldRelease } from '../../sim/faults/updates.js';
 import { patchMethod } from '../../sim/patch.js';
-import type { Release } from '../../src/base/levels.js';
+import { type Release, THIS_RELEASE } from '../../src/base/levels.js';
 import type { Node } from '../../src/node/node.js';
 import { PeerReleases } from '../../src/services/levels/peer-releases.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
 import { EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../support/nodes/shards.js';
 
-const OLD: Release = { version: '1.0.0', lowestLevel: 1, highestLevel: 1 };
-const NEW: Release = { version: '1.1.0', lowestLevel: 1, highestLevel: 2 };
-const NEWEST: Release = { version: '1.2.0', lowestLevel: 2, highestLevel: 3 };
+const OLD: Release = { version: '1.0.0', lowestLevel: 5, highestLevel: 5 };
+const NEW: Release = { version: '1.1.0', lowestLevel: 5, highestLevel: 6 };
+const NEWEST: Release = { version: '1.2.0', lowestLevel: 6, highestLevel: 7 };
+const LEVEL_3 = createOldRelease(3);
 
 const failure = (code: string, message: string) => expect.objectContaining({ code, message });
 
@@ -54,6 +57,10 @@ class Cluster {
     await this.untilReady();
   }
 
+  killAll(): void {
+    for (const number of [...this.world.nodes.keys()]) this.world.crash(number, 'keep');
+  }
+
   untilReady(): Promise<void> {
     return this.world.until('all are ready', () =>
       [...this.world.nodes.values()].every((node) => node.status.ready()),
@@ -85,9 +92,9 @@ class Cluster {
 
 describe('a managed cluster', () => {
   test('begins at the highest level that all its first nodes speak', async () => {
-    expect((await new Cluster().form(NEW, OLD, NEW)).levels).toEqual([1]);
+    expect((await new Cluster().form(NEW, OLD, NEW)).levels).toEqual([5]);
     const cluster = await new Cluster().form(NEW, NEWEST, NEW);
-    expect(cluster.levels).toEqual([2]);
+    expect(cluster.levels).toEqual([6]);
     expect(JSON.stringify(cluster.node(0).status.map()?.nodes)).not.toContain('release');
   });
 
@@ -98,7 +105,7 @@ describe('a managed cluster', () => {
     for (const number of [0, 1]) await cluster.restart(number, NEW);
     await world.pass(4000);
     await expect(cluster.raise()).rejects.toEqual(
-      failure('UPDATE_INCOMPLETE', 'the level stays 1: n3 runs Quoin 1.0.0'),
+      failure('UPDATE_INCOMPLETE', 'the level stays 5: n3 runs Quoin 1.0.0'),
     );
     await cluster.restart(1, OLD);
     await cluster.restart(2, NEW);
@@ -106,11 +113,11 @@ describe('a managed cluster', () => {
     await cluster.restart(1, NEW);
     await world.pass(6000);
     await expect(cluster.raise()).rejects.toEqual(
-      failure('UPDATE_INCOMPLETE', 'the level stays 1: n3 does not answer'),
+      failure('UPDATE_INCOMPLETE', 'the level stays 5: n3 does not answer'),
     );
-    expect(cluster.levels).toEqual([1]);
+    expect(cluster.levels).toEqual([5]);
     await cluster.restart(2, NEW);
-    await cluster.untilLevel(2);
+    await cluster.untilLevel(6);
     expect(await world.run(cluster.node(2), ['GET', 'colour'])).toBe('blue');
   });
 
@@ -120,9 +127,9 @@ describe('a managed cluster', () => {
     cluster.world.crash(3);
     await cluster.restart(2, NEW);
     await cluster.world.pass(3000);
-    expect(cluster.levels).toEqual([1]);
+    expect(cluster.levels).toEqual([5]);
     await cluster.world.settled(cluster.node(0).admin.nodes.remove('n4', true));
-    await cluster.untilLevel(2);
+    await cluster.untilLevel(6);
   });
 
   test("raises its level although the others have missed an updated node's hello", async () => {
@@ -130,8 +137,8 @@ describe('a managed cluster', () => {
     await cluster.world.pass(3000);
     onTestFinished(patchMethod(PeerReleases.prototype, 'note', () => () => {}));
     await cluster.restart(2, NEW);
-    await cluster.untilLevel(2);
-    expect(cluster.node(0).status.map()?.level).toBe(2);
+    await cluster.untilLevel(6);
+    expect(cluster.node(0).status.map()?.level).toBe(6);
   });
 
   test('begins its wait again when a node restarts', async () => {
@@ -140,21 +147,21 @@ describe('a managed cluster', () => {
     await cluster.world.pass(6000);
     await cluster.restart(1, NEW);
     await cluster.world.pass(6000);
-    expect(cluster.levels).toEqual([1]);
-    await cluster.untilLevel(2);
+    expect(cluster.levels).toEqual([5]);
+    await cluster.untilLevel(6);
   });
 
   test('keeps its level for the longest wait of any node, unless an operator raises it', async () => {
     const cluster = await new Cluster().form(NEW, NEW, OLD);
     await cluster.restart(2, NEW, { raiseLevelAfterMs: Number.POSITIVE_INFINITY });
     await cluster.world.pass(8000);
-    expect(cluster.levels).toEqual([1]);
+    expect(cluster.levels).toEqual([5]);
     await cluster.restart(2, OLD);
     await cluster.restart(2, NEW, { raiseLevelAfterMs: 3_600_000 });
     await cluster.world.pass(8000);
-    expect(await cluster.raise(1)).toEqual({ level: 2, levelBefore: 1 });
-    expect(cluster.levels).toEqual([2]);
-    expect(await cluster.raise(1)).toEqual({ level: 2, levelBefore: 2 });
+    expect(await cluster.raise(1)).toEqual({ level: 6, levelBefore: 5 });
+    expect(cluster.levels).toEqual([6]);
+    expect(await cluster.raise(1)).toEqual({ level: 6, levelBefore: 6 });
   });
 });
 
@@ -162,6 +169,16 @@ describe.each<[string, StartOptions]>([
   ['a ring', { topology: 'chord', buckets: [{ ...EVENTUAL_BUCKET, name: 'default' }] }],
   ['a sharded store', { shards: shardsOn([0, 1], [2]), buckets: BUCKETS }],
 ])('%s', (_name, options) => {
+  test('rises to level 5 by itself at its first start, and stays there', async () => {
+    const cluster = await new Cluster(options).form(LEVEL_3, LEVEL_3, LEVEL_3);
+    await cluster.world.run(cluster.node(0), ['SET', 'colour', 'blue']);
+    cluster.killAll();
+    await cluster.form(NEW, NEW, NEW);
+    await cluster.world.pass(4000);
+    expect(cluster.levels).toEqual([5]);
+    expect(await cluster.world.run(cluster.node(2), ['GET', 'colour'])).toBe('blue');
+  });
+
   test('raises its level at the request of an operator if all nodes speak it', async () => {
     const cluster = await new Cluster(options).form(OLD, NEW, OLD);
     await cluster.world.run(cluster.node(0), ['SET', 'colour', 'blue']);
@@ -169,22 +186,22 @@ describe.each<[string, StartOptions]>([
     await expect(cluster.raise()).rejects.toMatchObject({ code: 'UPDATE_INCOMPLETE' });
     await cluster.restart(2, NEW);
     await cluster.world.pass(4000);
-    expect(cluster.levels).toEqual([1]);
-    expect(await cluster.raise(1)).toEqual({ level: 2, levelBefore: 1 });
-    await cluster.untilLevel(2);
+    expect(cluster.levels).toEqual([5]);
+    expect(await cluster.raise(1)).toEqual({ level: 6, levelBefore: 5 });
+    await cluster.untilLevel(6);
     await expect(cluster.start(2, OLD)).rejects.toMatchObject({ code: 'LOG_TOO_NEW' });
     cluster.world.crash(2, 'keep');
     await cluster.restart(2, NEW);
-    expect(cluster.levels).toEqual([2]);
+    expect(cluster.levels).toEqual([6]);
     expect(await cluster.world.run(cluster.node(2), ['GET', 'colour'])).toBe('blue');
   });
 });
 
 describe('a node of another release', () => {
   const CLUSTER_IS_NEWER =
-    'the cluster is at level 2 with Quoin 1.1.0; this is Quoin 1.0.0, which speaks level 1';
+    'the cluster is at level 6 with Quoin 1.1.0; this is Quoin 1.0.0, which speaks level 5';
 
-  test('refuses a directory that is newer, or more than a release older, and changes nothing in it', async () => {
+  test('refuses a directory that is newer, and changes nothing in it', async () => {
     const cluster = await new Cluster().form(NEW, NEW, OLD);
     const refuses = async (release: Release, error: unknown): Promise<void> => {
       cluster.world.crash(2, 'keep');
@@ -193,21 +210,14 @@ describe('a node of another release', () => {
       cluster.world.crash(2, 'keep');
       expect(cluster.filesOf(2)).toEqual(before);
     };
-    await refuses(
-      NEWEST,
-      failure(
-        'WRONG_VERSION',
-        'the data directory /data is at level 1 with Quoin 1.0.0; this is Quoin 1.2.0, which speaks levels 2 to 3',
-      ),
-    );
     await cluster.restart(2, NEW);
-    await cluster.untilLevel(2);
+    await cluster.untilLevel(6);
     await refuses(
       OLD,
       expect.objectContaining({
         code: 'LOG_TOO_NEW',
         message:
-          'the data directory /data is at level 2 with Quoin 1.1.0; this is Quoin 1.0.0, which speaks level 1',
+          'the data directory /data is at level 6 with Quoin 1.1.0; this is Quoin 1.0.0, which speaks level 5',
         remedy: 'Start this node with Quoin 1.1.0: a level never goes back.',
       }),
     );
@@ -224,7 +234,7 @@ describe('a node of another release', () => {
       await cluster.restart(2, NEW);
       // The node answers, and is stopped before the decision reaches it.
       const raised = cluster.node(0).admin.level.raise();
-      await world.until('the level is decided', () => cluster.levels.includes(2));
+      await world.until('the level is decided', () => cluster.levels.includes(6));
       world.crash(2, 'keep');
       await world.settled(raised);
       await world.run(cluster.node(0), ['SET', 'colour', 'blue']);
@@ -235,7 +245,7 @@ describe('a node of another release', () => {
       world.fabric.healAll();
       expect(await cluster.failureOf(2)).toEqual(failure('WRONG_VERSION', CLUSTER_IS_NEWER));
       await cluster.restart(2, NEW);
-      expect(cluster.levels).toEqual([2]);
+      expect(cluster.levels).toEqual([6]);
       expect(await world.run(cluster.node(2), ['GET', 'colour'])).toBe('blue');
     },
   );
@@ -248,14 +258,84 @@ describe('a node of another release', () => {
     expect(newer.node(0).status.map()?.nodes).toHaveLength(3);
     const older = await new Cluster({}, 4).form(OLD, OLD, OLD);
     await older.start(3, NEWEST);
-    expect((await older.failureOf(3))?.message).toMatch(/^the cluster is at level 1 with Quoin 1.0.0; /);
+    expect((await older.failureOf(3))?.message).toMatch(/^the cluster is at level 5 with Quoin 1.0.0; /);
     await older.restart(3, NEW);
-    expect(older.levels).toEqual([1]);
+    expect(older.levels).toEqual([5]);
     expect(older.node(0).status.map()?.nodes).toHaveLength(4);
   });
 });
 
-test('a node that meets one of Quoin 0.2 asks for one last full stop, for as long as that one tries', async () => {
+describe('the first start on old directories', () => {
+  const NEVER: StartOptions = { raiseLevelAfterMs: Number.POSITIVE_INFINITY };
+
+  async function formAndKill(release: Release, machines = 3): Promise<Cluster> {
+    const cluster = await new Cluster(NEVER, machines).form(release, release, release);
+    await cluster.world.run(cluster.node(0), ['SET', 'colour', 'blue']);
+    cluster.killAll();
+    return cluster;
+  }
+
+  test('raises a majority to level 5 without a wait, and an absent node later', async () => {
+    const cluster = await formAndKill(LEVEL_3);
+    await cluster.form(THIS_RELEASE, THIS_RELEASE);
+    await cluster.untilLevel(5);
+    await cluster.restart(2, THIS_RELEASE);
+    await cluster.world.pass(3000);
+    expect(cluster.levels).toEqual([5]);
+    expect(await cluster.world.run(cluster.node(2), ['GET', 'colour'])).toBe('blue');
+  });
+
+  test('takes a running cluster of 0.9 that is held at a lower level to level 5', async () => {
+    const cluster = await formAndKill(LEVEL_3);
+    const held: Release = { version: '0.9.0', lowestLevel: 1, highestLevel: 5 };
+    await cluster.form(held, held, held);
+    expect(cluster.levels).toEqual([3]);
+    await cluster.restart(2, THIS_RELEASE);
+    await cluster.untilLevel(5);
+  });
+
+  test('does not turn away a new node that meets the others before they rise', async () => {
+    const cluster = await formAndKill(LEVEL_3, 4);
+    // The silent node keeps the others in their rollback check.
+    cluster.world.separate([2], [0, 1, 3]);
+    for (const number of [3, 0, 1]) await cluster.start(number, THIS_RELEASE);
+    await cluster.untilLevel(5);
+    expect(cluster.world.failures.size).toBe(0);
+  });
+
+  test.each([
+    ['0.6.0', 4],
+    ['0.8.0', 5],
+  ])('fails while a member runs %s, and leaves the directory at level %i', async (version, level) => {
+    const cluster = await formAndKill(createOldRelease(level));
+    await cluster.start(0, { ...createOldRelease(level), version });
+    await cluster.world.pass(3000);
+    await cluster.start(1, NEW);
+    expect(await cluster.failureOf(1)).toEqual(
+      failure(
+        'WRONG_VERSION',
+        `node 'n1' runs Quoin ${version}, which cannot share a cluster with Quoin 1.1.0`,
+      ),
+    );
+    expect([[...cluster.world.failures.keys()], cluster.node(0).status.level.inUse]).toEqual([[1], level]);
+    cluster.killAll();
+    await cluster.form(...Array.from({ length: 3 }, () => createOldRelease(level)));
+    expect(cluster.levels).toEqual([level]);
+  });
+
+  test('is not undone by a member of 0.8 that starts later, which is refused', async () => {
+    const cluster = await formAndKill(OLD);
+    await cluster.form(NEW, NEW);
+    const late = await cluster.start(2, { ...OLD, version: '0.8.0' });
+    await cluster.world.pass(8000);
+    expect([cluster.world.failures.size, late.status.ready()]).toEqual([0, false]);
+    expect(cluster.node(0).status.level.earlierReleases.warnings.join()).toContain('0.8.0 was refused');
+    await cluster.restart(2, NEW);
+    expect(await cluster.world.run(cluster.node(2), ['GET', 'colour'])).toBe('blue');
+  });
+});
+
+test('a node that meets one of Quoin 0.2 warns for as long as that one tries', async () => {
   const cluster = await new Cluster({ join: [] }, 2).form(OLD);
   const { world } = cluster;
   const link = world.machines[1]!.start().env.network.dial(world.machines[0]!.address, {
@@ -264,7 +344,7 @@ test('a node that meets one of Quoin 0.2 asks for one last full stop, for as lon
   });
   await world.pass(100);
   const { earlierReleases } = cluster.node(0).status.level;
-  expect(earlierReleases.warnings.join()).toMatch(/Quoin 0\.2 was refused.* Quoin 1\.0\.0: stop all nodes/);
+  expect(earlierReleases.warnings.join()).toMatch(/Quoin 0\.2 was refused.* Quoin 1\.0\.0: start it with/);
   await world.pass(15_000);
   expect(earlierReleases.warnings).toEqual([]);
 });

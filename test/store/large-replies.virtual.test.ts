@@ -150,7 +150,7 @@ describe('without free memory', () => {
   test('a pipeline does not delete what it could not read', () => {
     const submitted: Request[] = [];
     const replies: Reply[] = [];
-    const pipeline = new Pipeline({ level: { inUse: 3 }, submit: (request) => submitted.push(request) });
+    const pipeline = new Pipeline({ submit: (request) => submitted.push(request) });
     const add = (name: string, key: string): void =>
       pipeline.add({
         definition: command(name),

@@ -3,7 +3,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { toElementsBucketId } from '../../src/base/key-mapping.js';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
-import { LIMITS } from '../../src/base/limits.js';
 import type { BucketCommand } from '../../src/commands/definition.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { SetReply } from '../../src/keyspace/reply.js';
@@ -96,10 +95,10 @@ describe('a command that removes most of a collection', () => {
 test('COPY has its own limit at level 1 only', () => {
   const store = createStore();
   store.level = 1;
-  store.write(command('rpush'), ['l', ...Array<Word>(LIMITS.maxCopiedElements + 1).fill('x')].map(bytes));
+  store.write(command('rpush'), ['l', ...Array<Word>(65_537).fill('x')].map(bytes));
   expect(plain(store.run('copy', 'l', 'm'))).toMatch(/COPY copies up to/);
   store.level = HIGHEST_LEVEL;
-  expect([store.run('copy', 'l', 'm'), store.run('llen', 'm')]).toEqual([1, LIMITS.maxCopiedElements + 1]);
+  expect([store.run('copy', 'l', 'm'), store.run('llen', 'm')]).toEqual([1, 65_537]);
 });
 
 describe('an estimate', () => {

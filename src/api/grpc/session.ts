@@ -141,7 +141,6 @@ export class SessionStream {
     this.#call = call;
     const { node } = gateway;
     this.#pipeline = new Pipeline({
-      level: node.status.level,
       submit: (request) =>
         submitFenced(node, request instanceof SessionOperation ? request.fencingToken : undefined, request),
     });

@@ -28,7 +28,6 @@ const RIGHTS = { check: 'exists', delete: 'del', put: 'set', touch: 'pexpire' };
 interface CommitTarget {
   readonly bucket: BucketDescription;
   readonly limits: EntryLimits;
-  readonly level: number;
   readonly fencingToken: number | undefined;
   /** Whether even a commit that writes nothing goes through the log. */
   readonly needsLog?: boolean;
@@ -110,9 +109,9 @@ export function parseClientCommit(encoded: Buffer, target: CommitTarget): Prepar
       'REQUEST_TOO_LARGE',
       `the ranges of a commit have at most ${LIMITS.maxPostedOperations} keys`,
     );
-  const { bucket, level, fencingToken, needsLog = false } = target;
+  const { bucket, fencingToken, needsLog = false } = target;
   const rollsBack = operations.some(({ op }) => op === 'command');
-  return buildCommit(bucket, steps, level, { fencingToken, needsLog, rollsBack });
+  return buildCommit(bucket, steps, { fencingToken, needsLog, rollsBack });
 }
 
 /** Reduces the replies of a commit to 1, to 0 if a condition has failed, or to an error. */

@@ -13,7 +13,7 @@ import { quoinAtomic } from '../../commands/internal/quoin-atomic.js';
 import { quoinCheckRange } from '../../commands/internal/quoin-check-range.js';
 import { quoinVersion } from '../../commands/internal/quoin-version.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
-import { quoinExecRo, READ_CONDITIONS_LEVEL } from '../../commands/internal/scripts/quoin-exec-ro.js';
+import { quoinExecRo } from '../../commands/internal/scripts/quoin-exec-ro.js';
 import {
   encodeTransaction,
   type TransactionCommand,
@@ -48,7 +48,7 @@ export interface CommitStep {
 }
 
 interface CommitOptions extends Pick<SubmitOptions, 'session' | 'fencingToken'> {
-  /** Whether a command that fails undoes the others. This needs level 3. */
+  /** Whether a command that fails undoes the others. */
   readonly rollsBack?: boolean;
   /** Whether even a commit that has only conditions goes through the log. */
   readonly needsLog?: boolean;
@@ -122,17 +122,15 @@ function hasOnlyConditions({ commands }: CommitStep): boolean {
   return commands.every(({ definition }) => definition === quoinVersion || definition === quoinCheckRange);
 }
 
-/** Returns the store command for a commit at the cluster's `level`. Throws `QuoinError`. */
+/** Returns the store command for a commit. Throws `QuoinError`. */
 export function buildCommit(
   bucket: BucketDescription,
   steps: readonly CommitStep[],
-  level: number,
   options: CommitOptions,
 ): PreparedCommand {
   const args = encodeCommit(bucket, steps, options);
   if (args instanceof ErrorReply) throw toQuoinError(args);
-  const mayRead =
-    level >= READ_CONDITIONS_LEVEL && options.needsLog !== true && getReplication(bucket).linearizable;
+  const mayRead = options.needsLog !== true && getReplication(bucket).linearizable;
   if (mayRead && steps.length > 0 && steps.every(hasOnlyConditions)) {
     const readArgs = [...steps.map(({ key }) => key), args[1]!];
     // A larger request is sent in chunks, which are writes.
@@ -149,7 +147,7 @@ export async function commitSteps(
   steps: readonly CommitStep[],
   options: CommitOptions = {},
 ): Promise<Reply[][] | undefined> {
-  const command = buildCommit(bucket, steps, gateway.node.status.level.inUse, options);
+  const command = buildCommit(bucket, steps, options);
   const session = command.definition.isWrite ? options.session : undefined;
   const reply = await executeCommand(gateway, bucket, command, { session });
   if (reply instanceof NullArray) return undefined;

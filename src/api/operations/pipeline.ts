@@ -33,8 +33,6 @@ import { estimateReplyBytes } from '../../keyspace/reply-size.js';
 import { type Request, sizeOfArguments } from '../../replication/request.js';
 import { RequestKeys } from './request-keys.js';
 
-/** Below this level a leader with a full disk would reject a logged read, and accept the deletion that follows it. */
-const LOGGED_READS_LEVEL = 3;
 /** Every replica runs a logged read. One that may be long is worth that only in a run of this many requests. */
 const MIN_RUN_LENGTH = 6;
 
@@ -45,7 +43,6 @@ const READ_REJECTED = ErrorReply.of(
 );
 
 export interface PipelineHost {
-  readonly level: { readonly inUse: number };
   submit(request: Request): void;
 }
 
@@ -139,7 +136,7 @@ export class Pipeline {
   }
 
   #mayLog({ definition, bucket, args, consistency, ordered }: Request): boolean {
-    if (!this.#areRepliesSmall || this.#host.level.inUse < LOGGED_READS_LEVEL) return false;
+    if (!this.#areRepliesSmall) return false;
     // The write behind a logged read could not be held back if the reply had to be dropped.
     if (MEMORY_GUARD.isShort) return false;
     if (!getReplication(bucket).linearizable || (consistency !== 'linearizable' && !ordered)) return false;

@@ -13,7 +13,7 @@ import type { DiskStore } from '../../engine/types.js';
 import type { Env } from '../../env/env.js';
 import { realEnv } from '../../env/real/index.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
-import { readLevel, readOwner, requireReadable } from '../../node/directory/identity.js';
+import { readOwner, requireReadable } from '../../node/directory/identity.js';
 import { checkNoRecovery } from '../../node/directory/new-cluster/marker.js';
 import { hasPendingEntries } from '../../node/directory/new-cluster/pending-entries.js';
 import { ClusterRecovery } from '../../node/directory/new-cluster/recovery.js';
@@ -79,7 +79,7 @@ function inspect(env: Env, directory: string, options: RecoverOptions): ClusterR
     directory,
     readNote: (name) => readKeptNote(store, name),
     openDiskStore: () => openWithoutWaiting(store),
-    rebuildDiskStore: isDamaged ? () => rebuildStores(store, readLevel(disk, directory)) : undefined,
+    rebuildDiskStore: isDamaged ? () => rebuildStores(store) : undefined,
     skippedCommands,
   });
 }

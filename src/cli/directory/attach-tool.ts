@@ -2,11 +2,12 @@
  * Attaches a command to a data directory. On an idle directory the command runs the node itself, and shares it meanwhile.
  *
  * Invariant: that node creates a store only for `quoin restore`, never raises its level by itself, and keeps the arrangement in the
- * stored map.
+ * stored map. So it refuses a directory below the lowest level, which any node would raise.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
+import { LOWEST_LEVEL } from '../../base/levels.js';
 import { getArrangement } from '../../cluster/arrangement.js';
 import { FIRST_MAP_FILE, KnownMap } from '../../cluster/known-map.js';
 import { defaultConfiguration, type NodeConfiguration } from '../../config/types.js';
@@ -16,7 +17,7 @@ import { Attachment } from '../../embed/sharing/attachment.js';
 import { RealDisk } from '../../env/real/disk.js';
 import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
-import { requireReadable } from '../../node/directory/identity.js';
+import { readLevel, requireReadable } from '../../node/directory/identity.js';
 
 const NO_PORT = '127.0.0.1:0';
 const NO_PORTS = { resp: NO_PORT, http: NO_PORT, grpc: NO_PORT };
@@ -40,6 +41,13 @@ function readConfiguration(dataDir: string): NodeConfiguration {
     throw new QuoinError('NOT_SUPPORTED', `${dataDir} belongs to a member of a cluster`, {
       remedy: 'Start the cluster, and give the address of a node with --url.',
     });
+  const level = readLevel(disk, dataDir);
+  if (level < LOWEST_LEVEL)
+    throw new QuoinError(
+      'WRONG_VERSION',
+      `${dataDir} is at level ${level}; this command would raise it to ${LOWEST_LEVEL}, which locks out the version that wrote it`,
+      { remedy: 'Open the store once with this version, from its application or with `quoin start`.' },
+    );
   const { id, roles, zone, weight, virtualNodes, positions } = self;
   const { replicas, placement } = getArrangement(map);
   return defaultConfiguration({

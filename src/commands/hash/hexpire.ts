@@ -1,12 +1,13 @@
 /** The commands that set or remove the expiry of hash fields. */
 
-import { type CommandDefinition, defineCommand, FULL_BUCKET_CLEANUP_LEVEL } from '../definition.js';
+import { cleansFullBuckets } from '../../base/legacy/entry-rules.js';
+import { type CommandDefinition, defineCommand } from '../definition.js';
 import { EX, EXAT, expiryOnOtherClock, PX, PXAT } from '../expiry-arguments.js';
 import { ONE_KEY } from '../shapes.js';
 import { checkFieldList, fieldExpiryCommand, persistFields } from './field-expiry.js';
 
 /** An expiry takes some space, but it is how a full bucket gets space back. */
-const mayGrow = (_args: readonly Buffer[], level: number): boolean => level < FULL_BUCKET_CLEANUP_LEVEL;
+const mayGrow = (_args: readonly Buffer[], level: number): boolean => !cleansFullBuckets(level);
 
 /** HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field [field ...] */
 export const hexpire = defineCommand({

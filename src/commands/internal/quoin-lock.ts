@@ -4,10 +4,11 @@
  *
  * Joins the queue of a lock (token 0), or renews the lease of a token. See `locks.ts`.
  */
+import { cleansFullBuckets, locksSpareValues } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { parseCount, quoteArg } from '../../keyspace/arguments.js';
 import { ErrorReply } from '../../keyspace/reply.js';
-import { defineCommand, FULL_BUCKET_CLEANUP_LEVEL } from '../definition.js';
+import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 import { LOCK_LOST, LOCK_QUEUE_FULL, Locks, MAX_LEASE_MS } from './locks.js';
 
@@ -20,7 +21,7 @@ export const quoinLock = defineCommand({
   arity: 4,
   flags: ['write', 'denyoom', 'fast'],
   // A renewal replaces its lease, and a holder must not lose its lock because others have filled the bucket.
-  mayGrow: (args, level) => level < FULL_BUCKET_CLEANUP_LEVEL || (parseCount(args[1]) ?? 0) === 0,
+  mayGrow: (args, level) => !cleansFullBuckets(level) || (parseCount(args[1]) ?? 0) === 0,
   category: 'generic',
   summary: 'Joins the queue of a lock, or renews a lease.',
   inEventualBuckets: 'read-modify-write',
@@ -34,7 +35,7 @@ export const quoinLock = defineCommand({
     const fencingToken = parseCount(args[1]) ?? 0;
     const leaseMs = parseCount(args[2]) ?? 0;
     const locks = new Locks(context);
-    if (fencingToken === 0 && getLevel(context) >= 3 && locks.hasForeignValue(lock))
+    if (fencingToken === 0 && locksSpareValues(getLevel(context)) && locks.hasForeignValue(lock))
       return ErrorReply.of(
         'WRONG_TYPE',
         `the lock needs the key '${quoteArg(lock)}', which holds another value`,

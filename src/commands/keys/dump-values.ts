@@ -1,9 +1,9 @@
 /** Moves whole values between a key space and the form in which `value-codec.ts` reads and writes them. */
 
+import { hasFullDumps } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { getStoredType } from '../../types/collections/stored-value.js';
-import { FULL_DUMPS_LEVEL } from '../../types/dump/dump.js';
 import type { DumpedStream } from '../../types/dump/stream-dump.js';
 import type { DumpedField, DumpedValue } from '../../types/dump/value-codec.js';
 import { Hash } from '../../types/hash.js';
@@ -79,7 +79,7 @@ export function storeValue(
     return;
   }
   // From this level on, a dump that has a member twice is rejected.
-  const areDistinct = getLevel(context) >= FULL_DUMPS_LEVEL;
+  const areDistinct = hasFullDumps(getLevel(context));
   if (value.type === 'set') MemberSet.store(keyspace, key, value.members);
   else if (value.type === 'zset') SortedSet.store(keyspace, key, value.scored, areDistinct);
   else if (value.type === 'stream') storeStream(Stream.open(keyspace, key), value.stream);

@@ -1,14 +1,10 @@
 /** DUMP key */
 
+import { hasFullDumps } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { DroppedReply } from '../../keyspace/reply.js';
-import {
-  encodeDump,
-  estimateDumpBytes,
-  FULL_DUMPS_LEVEL,
-  shiftFieldExpiries,
-} from '../../types/dump/dump.js';
+import { encodeDump, estimateDumpBytes, shiftFieldExpiries } from '../../types/dump/dump.js';
 import { type CommandDefinition, defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 import { loadValue } from './dump-values.js';
@@ -36,7 +32,7 @@ export const dump: CommandDefinition = defineCommand({
     restore: (reply) => (Buffer.isBuffer(reply) ? shiftFieldExpiries(reply, -aheadMs) : reply),
   }),
   execute(context, args) {
-    const value = loadValue(context.keyspace, args[0]!, getLevel(context) >= FULL_DUMPS_LEVEL);
+    const value = loadValue(context.keyspace, args[0]!, hasFullDumps(getLevel(context)));
     if (value === undefined) return null;
     const sizeBytes = estimateDumpBytes(value);
     // The dump is a second copy. A script acts on its replies, and a session remembers short ones, so these are never dropped.

@@ -4,6 +4,7 @@
  * share a slot.
  */
 
+import { choosesAmongAllKeys } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import {
   KEY_HASH_END,
@@ -85,7 +86,7 @@ export const randomkey = defineCommand({
   },
   execute(context) {
     const randomBits = mix32((context.seed ?? 0) ^ mix32(context.nowMs % 2 ** 32));
-    if (getLevel(context) >= 2) return chooseKey(context, new SeededRandom(randomBits));
+    if (choosesAmongAllKeys(getLevel(context))) return chooseKey(context, new SeededRandom(randomBits));
     const start = Math.floor((randomBits / 2 ** 32) * KEY_HASH_END);
     return sampleKeys(context, 0, start, KEY_HASH_END, 1)[0] ?? null;
   },

@@ -1,10 +1,11 @@
 /** RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]; the last two change nothing. */
 
+import { hasFullDumps } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../keyspace/arguments.js';
 import { ErrorReply, OK } from '../../keyspace/reply.js';
 import { checkNameLengths } from '../../types/collections/collection.js';
-import { decodeDump, FULL_DUMPS_LEVEL, shiftFieldExpiries } from '../../types/dump/dump.js';
+import { decodeDump, shiftFieldExpiries } from '../../types/dump/dump.js';
 import { estimateDump } from '../../types/dump/dump-estimate.js';
 import { listNames } from '../../types/dump/value-codec.js';
 import { type CommandDefinition, defineCommand } from '../definition.js';
@@ -86,7 +87,7 @@ export const restore: CommandDefinition = defineCommand({
     if (at instanceof ErrorReply) return at;
     const value = decodeDump(dump, getLevel(context));
     if (value instanceof ErrorReply) return value;
-    const tooLong = getLevel(context) >= FULL_DUMPS_LEVEL ? checkNameLengths(listNames(value)) : undefined;
+    const tooLong = hasFullDumps(getLevel(context)) ? checkNameLengths(listNames(value)) : undefined;
     if (tooLong !== undefined) return tooLong;
     keyspace.remove(key);
     // As in Redis, a key that has already expired is not stored.

@@ -1,5 +1,6 @@
 /** LMOVE source destination LEFT|RIGHT LEFT|RIGHT, and RPOPLPUSH source destination */
 
+import { skipsLostElements } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { isKeyword, SYNTAX_ERROR } from '../../keyspace/arguments.js';
 import type { ErrorReply } from '../../keyspace/reply.js';
@@ -29,7 +30,7 @@ function moveElement(
   List.find(keyspace, newKey);
   const [popped] = source.pop(from);
   // The list has lost its elements. At level 1, replicas move an empty string in that case.
-  if (popped === undefined && getLevel(context) >= 2) return null;
+  if (popped === undefined && skipsLostElements(getLevel(context))) return null;
   const element = popped ?? Buffer.alloc(0);
   const [pop, push] = [from === 'left' ? 'lpop' : 'rpop', to === 'left' ? 'lpush' : 'rpush'] as const;
   if (key.equals(newKey)) {

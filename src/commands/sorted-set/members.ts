@@ -1,5 +1,6 @@
 /** Commands that look up single members of a sorted set, or remove them. */
 
+import { ranksWithScore } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { isKeyword, SYNTAX_ERROR, wrongArgumentCount } from '../../keyspace/arguments.js';
 import { DoubleReply, NULL_ARRAY, type Reply } from '../../keyspace/reply.js';
@@ -81,7 +82,7 @@ export const zmscore = defineCommand({
 });
 
 function findRank(context: ExecutionContext, args: readonly Buffer[], command: CommandDefinition): Reply {
-  if (args.length > (getLevel(context) >= 2 ? 3 : 2)) return wrongArgumentCount(command.name);
+  if (args.length > (ranksWithScore(getLevel(context)) ? 3 : 2)) return wrongArgumentCount(command.name);
   const [key, member, option] = args as readonly [Buffer, Buffer, Buffer?];
   if (option !== undefined && !isKeyword(option, 'WITHSCORE')) return SYNTAX_ERROR;
   const set = SortedSet.find(context.keyspace, key);

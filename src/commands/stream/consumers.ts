@@ -1,12 +1,8 @@
 /** Consumers that XREADGROUP, XCLAIM and XAUTOCLAIM create implicitly. */
+import { notesNewConsumers, tracksActiveTime } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import type { Stream } from '../../types/stream/stream.js';
-import {
-  ACTIVE_TIME_LEVEL,
-  type Consumer,
-  NEVER_ACTIVE,
-  type StreamGroup,
-} from '../../types/stream/stream-group.js';
+import { type Consumer, NEVER_ACTIVE, type StreamGroup } from '../../types/stream/stream-group.js';
 import type { ExecutionContext } from '../definition.js';
 import { STREAM_CHANGE } from './events.js';
 
@@ -21,11 +17,11 @@ export function touchConsumer(
   name: Buffer,
   { isActive = true } = {},
 ): Consumer {
-  if (getLevel(context) >= 2 && group.consumer(name) === undefined) {
+  if (notesNewConsumers(getLevel(context)) && group.consumer(name) === undefined) {
     context.keyspace.commandId = STREAM_CHANGE.createconsumer;
     stream.save();
   }
   const { nowMs } = context;
-  if (isActive || getLevel(context) < ACTIVE_TIME_LEVEL) return group.touchConsumer(name, nowMs, nowMs);
+  if (isActive || !tracksActiveTime(getLevel(context))) return group.touchConsumer(name, nowMs, nowMs);
   return group.touchConsumer(name, nowMs, group.consumer(name)?.activeAtMs ?? NEVER_ACTIVE);
 }

@@ -3,6 +3,7 @@
  * unknown where deleted entries may lie in between. Level 1 counts as Redis 7.0 does, where trimmed entries that a group has not
  * read stay in its lag forever.
  */
+import { lagSeesTrims } from '../../base/legacy/entry-rules.js';
 import type { Stream } from '../../types/stream/stream.js';
 import { type StreamGroup, UNKNOWN } from '../../types/stream/stream-group.js';
 import type { StreamId } from '../../types/stream/stream-id.js';
@@ -15,7 +16,7 @@ export class GroupProgress {
   readonly #seesTrims: boolean;
 
   constructor(stream: Stream, level: number) {
-    this.#seesTrims = level >= 2;
+    this.#seesTrims = lagSeesTrims(level);
     this.#stream = stream;
     this.#firstId = stream.firstId;
     this.#hasGaps = stream.length > 0 && stream.maxDeletedId >= this.#firstId;

@@ -1,19 +1,15 @@
 /** XGROUP CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ... */
 
+import { cleansFullBuckets, tracksActiveTime } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { isKeyword, NOT_AN_INTEGER, parseInteger } from '../../keyspace/arguments.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { ErrorReply, OK, type Reply } from '../../keyspace/reply.js';
 import { checkNameLengths } from '../../types/collections/collection.js';
 import { Stream } from '../../types/stream/stream.js';
-import {
-  ACTIVE_TIME_LEVEL,
-  NEVER_ACTIVE,
-  type StreamGroup,
-  UNKNOWN,
-} from '../../types/stream/stream-group.js';
+import { NEVER_ACTIVE, type StreamGroup, UNKNOWN } from '../../types/stream/stream-group.js';
 import { INVALID_ID, isSign, parseId, parseIdOrSign } from '../../types/stream/stream-id.js';
-import { defineCommand, type ExecutionContext, FULL_BUCKET_CLEANUP_LEVEL } from '../definition.js';
+import { defineCommand, type ExecutionContext } from '../definition.js';
 import { estimatePending } from './estimates.js';
 import { STREAM_CHANGE } from './events.js';
 import { invalid, noGroup } from './replies.js';
@@ -108,7 +104,7 @@ function createConsumer(context: ExecutionContext, args: readonly Buffer[]): Rep
   if (found instanceof ErrorReply) return found;
   const [stream, group] = found;
   if (group.consumer(args[3]!) !== undefined) return 0;
-  group.touchConsumer(args[3]!, nowMs, getLevel(context) < ACTIVE_TIME_LEVEL ? nowMs : NEVER_ACTIVE);
+  group.touchConsumer(args[3]!, nowMs, tracksActiveTime(getLevel(context)) ? NEVER_ACTIVE : nowMs);
   saveAs('createconsumer', keyspace, stream);
   return 1;
 }
@@ -161,7 +157,7 @@ export const xgroup = defineCommand({
   id: 388,
   flags: ['write', 'denyoom'],
   mayGrow: ([name], level) =>
-    level < FULL_BUCKET_CLEANUP_LEVEL ||
+    !cleansFullBuckets(level) ||
     name === undefined ||
     !['DELCONSUMER', 'DESTROY', 'SETID'].some((keyword) => isKeyword(name, keyword)),
   category: 'stream',

@@ -5,6 +5,7 @@
  * `radix-tree-nodes` one more.
  */
 
+import { tracksActiveTime } from '../../base/legacy/entry-rules.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import {
   clampToSafe,
@@ -16,12 +17,7 @@ import {
 } from '../../keyspace/arguments.js';
 import { isArrayReply, MapReply, type Reply } from '../../keyspace/reply.js';
 import { Stream } from '../../types/stream/stream.js';
-import {
-  ACTIVE_TIME_LEVEL,
-  NEVER_ACTIVE,
-  type StreamGroup,
-  UNKNOWN,
-} from '../../types/stream/stream-group.js';
+import { NEVER_ACTIVE, type StreamGroup, UNKNOWN } from '../../types/stream/stream-group.js';
 import { formatStreamId, MAX_ID } from '../../types/stream/stream-id.js';
 import { type CommandDefinition, defineCommand, type ExecutionContext } from '../definition.js';
 import { GroupProgress } from './progress.js';
@@ -76,7 +72,7 @@ function fullGroup(group: StreamGroup, progress: GroupProgress, count: number, l
       toMapReply({
         name: consumer.name,
         'seen-time': consumer.seenAtMs,
-        ...(level >= ACTIVE_TIME_LEVEL && { 'active-time': consumer.activeAtMs }),
+        ...(tracksActiveTime(level) && { 'active-time': consumer.activeAtMs }),
         'pel-count': group.pendingCount(consumer),
         pending: group
           .pendingRange(0n, MAX_ID, count, { consumer })
@@ -138,7 +134,7 @@ function describeConsumers(
       name: consumer.name,
       pending: group.pendingCount(consumer),
       idle: Math.max(0, nowMs - consumer.seenAtMs),
-      ...(level >= ACTIVE_TIME_LEVEL && {
+      ...(tracksActiveTime(level) && {
         inactive:
           consumer.activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : Math.max(0, nowMs - consumer.activeAtMs),
       }),

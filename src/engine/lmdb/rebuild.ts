@@ -24,7 +24,7 @@ export interface LmdbRebuildOptions {
   readonly disk: Disk;
 }
 
-export async function rebuildLmdb(options: LmdbRebuildOptions, level: number): Promise<RebuildReport> {
+export async function rebuildLmdb(options: LmdbRebuildOptions): Promise<RebuildReport> {
   const { directory, disk, clock } = options;
   const fresh = `${directory}/rebuilt`;
   // A symbolic link stays, and its target is replaced by a file on the same file system.
@@ -47,7 +47,7 @@ export async function rebuildLmdb(options: LmdbRebuildOptions, level: number): P
   try {
     const store = new LmdbDiskStore({ directory: fresh, clock, disk });
     try {
-      report = await copySalvaged(salvagedStore(old, options), store, level);
+      report = await copySalvaged(salvagedStore(old, options), store);
     } finally {
       await store.close();
     }

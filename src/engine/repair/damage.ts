@@ -30,8 +30,6 @@ const WHOLE_KEY_BYTES = 1024;
 const FORMAT = 1;
 /** Marks a doubt, on disk and in a placeholder. @level 5 */
 const DOUBT_FLAG = 4;
-/** The replicas of a log must decide alike, and earlier versions know no doubts. So below this level only a sole one has any. */
-export const DOUBT_LEVEL = 5;
 const NO_KEY = Buffer.alloc(0);
 /** Marks a record that no replica can read any more, when it is sent to other replicas. */
 export const LOST_VERSION = 0;
@@ -254,9 +252,9 @@ export class DamageTracker {
   }
 
   /** Notes that a range may lack records, and that those in it may be wrong. */
-  distrust(range: KeyHashRange, level: number): void {
+  distrust(range: KeyHashRange): void {
     this.addRange(range.fromKeyHash, range.toKeyHash);
-    if (level >= DOUBT_LEVEL) this.addDoubt(range);
+    this.addDoubt(range);
   }
 
   /** Returns whether a record that a scan has found is covered by `distrust`. */

@@ -34,8 +34,6 @@ export interface NotedStore extends DiskStore {
 export interface SideRebuild {
   readonly home: NotedStore;
   readonly kind: EngineKind;
-  /** The level of the data directory. */
-  readonly level: number;
   /** The store to rebuild, or undefined if it cannot be opened. */
   readonly old: SideStore | undefined;
   /** Opens a new, empty store in another directory. */
@@ -46,7 +44,7 @@ export interface SideRebuild {
  * Returns the number of damaged parts. 0 means that the store is intact and no new one was built. Otherwise the new store is
  * closed and ready to replace the old one.
  */
-export async function rebuildSide({ home, kind, level, old, openFresh }: SideRebuild): Promise<number> {
+export async function rebuildSide({ home, kind, old, openFresh }: SideRebuild): Promise<number> {
   const hasLostNumber =
     home.note(REDO) === undefined && includesName(decodeNoteLoss(home.note(LOST_NOTES_NOTE)).names, REDO);
   // A store lags only while there is redo. If the list of that is lost too, its tables are marked as damaged already.
@@ -73,7 +71,7 @@ export async function rebuildSide({ home, kind, level, old, openFresh }: SideReb
   const fresh = openFresh();
   try {
     await fresh.opened;
-    const writes = source === undefined ? markAllDamaged(damages, level) : readableWrites(source, damages);
+    const writes = source === undefined ? markAllDamaged(damages) : readableWrites(source, damages);
     const applied = source?.applied ?? number;
     if (applied === 0) for (const _write of writes);
     else await fresh.apply({ number: applied, dropped: [], cleared: new Map(), writes });
@@ -224,8 +222,8 @@ function readBatch(
   });
 }
 
-function markAllDamaged(damages: ReadonlyMap<string, DamageTracker>, level: number): SideWrite[] {
-  for (const [table, damage] of damages) damage.distrust(getTableRange(table), level);
+function markAllDamaged(damages: ReadonlyMap<string, DamageTracker>): SideWrite[] {
+  for (const [table, damage] of damages) damage.distrust(getTableRange(table));
   return [];
 }
 

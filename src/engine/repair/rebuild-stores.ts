@@ -3,7 +3,6 @@
  * gets the rest from other replicas. The damaged files stay beside the new ones: they may hold data that no other node has.
  */
 import { QuoinError } from '../../base/errors.js';
-import { FIRST_LEVEL } from '../../base/levels.js';
 import { openSideStore, type StoreOptions } from '../disk/open-stores.js';
 import type { SideStore } from '../disk/side-store.js';
 import { SIDE_ENGINES, type SideEngine } from '../engines.js';
@@ -12,11 +11,10 @@ import { readSalvagedNotes, rebuildLmdb } from '../lmdb/rebuild.js';
 import { rebuildSide } from './rebuild-side.js';
 import type { RebuildReport } from './salvaged-store.js';
 
-/** Writes only formats up to `level`, which is that of the data directory. */
-export async function rebuildStores(options: StoreOptions, level = FIRST_LEVEL): Promise<RebuildReport> {
-  const report = await rebuildLmdb(options, level);
+export async function rebuildStores(options: StoreOptions): Promise<RebuildReport> {
+  const report = await rebuildLmdb(options);
   let { damagedParts } = report;
-  for (const kind of SIDE_ENGINES) damagedParts += await rebuildSideEngine(options, kind, level);
+  for (const kind of SIDE_ENGINES) damagedParts += await rebuildSideEngine(options, kind);
   return { ...report, damagedParts };
 }
 
@@ -25,7 +23,7 @@ export function readKeptNote(options: StoreOptions, name: string): Buffer | unde
   return readSalvagedNotes(options).get(name);
 }
 
-async function rebuildSideEngine(options: StoreOptions, kind: SideEngine, level: number): Promise<number> {
+async function rebuildSideEngine(options: StoreOptions, kind: SideEngine): Promise<number> {
   const { directory, disk } = options;
   const path = `${directory}/${kind}`;
   const aside = `${path}.damaged`;
@@ -40,7 +38,7 @@ async function rebuildSideEngine(options: StoreOptions, kind: SideEngine, level:
     const old = await openUnlessDamaged(options, kind);
     try {
       const openFresh = (): SideStore => openSideStore(kind, { ...options, directory: scratch });
-      damagedParts = await rebuildSide({ home, kind, level, old, openFresh });
+      damagedParts = await rebuildSide({ home, kind, old, openFresh });
     } finally {
       await old?.close();
     }

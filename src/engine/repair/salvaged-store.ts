@@ -76,11 +76,7 @@ export function selectUsableNotes(old: SalvagedStore): Map<string, Buffer> {
 }
 
 /** Keeps the files whose notes are lost, and marks their tables as damaged. Returns the number of these tables. */
-async function keepOrphanedFiles(
-  old: SalvagedStore,
-  notes: Map<string, Buffer>,
-  level: number,
-): Promise<number> {
+async function keepOrphanedFiles(old: SalvagedStore, notes: Map<string, Buffer>): Promise<number> {
   const { directory, disk, clock } = old.files;
   const redo = listOrphanedRedo(old);
   const tables = redo.flatMap((name) => tableOfFile(name)?.table ?? []);
@@ -96,7 +92,7 @@ async function keepOrphanedFiles(
   const damaged = new Set(tables.filter((table) => parseBucketId(table) !== undefined));
   for (const table of damaged) {
     const damage = new DamageTracker();
-    damage.distrust(getTableRange(table), level);
+    damage.distrust(getTableRange(table));
     notes.set(noteName(table, DAMAGE_NOTE), damage.encode());
     // The statistics may include writes that never reached the table.
     notes.set(noteName(table, RECOUNT_NOTE), Buffer.from('1'));
@@ -104,12 +100,8 @@ async function keepOrphanedFiles(
   return damaged.size;
 }
 
-/** `store` is new and empty. `level` is that of the data directory. */
-export async function copySalvaged(
-  old: SalvagedStore,
-  store: DiskStore,
-  level: number,
-): Promise<RebuildReport> {
+/** `store` is new and empty. */
+export async function copySalvaged(old: SalvagedStore, store: DiskStore): Promise<RebuildReport> {
   const notes = selectUsableNotes(old);
   let records = 0;
   let damagedParts = 0;
@@ -131,7 +123,7 @@ export async function copySalvaged(
     else notes.delete(noteName(table, DAMAGE_NOTE));
     notes.set(noteName(table, RECOUNT_NOTE), Buffer.from('1'));
   }
-  damagedParts += await keepOrphanedFiles(old, notes, level);
+  damagedParts += await keepOrphanedFiles(old, notes);
   await commitTo(store, { tables: new Map(), notes });
   return { records, damagedParts, hasMissingNotes: old.notes.lost.length > 0 };
 }

@@ -1,6 +1,7 @@
 /** The global functions of Lua 5.1 that Redis has. `load` and `loadstring` compile with the same compiler. */
 
 import { forLongText } from '../../base/encoding/long-text-pattern.js';
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import { LIMITS } from '../../base/limits.js';
 import { compile } from '../compile.js';
 import type { Machine } from '../machine.js';
@@ -94,11 +95,13 @@ export function addBase(machine: Machine): void {
       );
     },
     rawequal: (...args) => {
-      if (machine.clusterLevel >= 2) checkAny(machine, args, Math.min(2, args.length + 1));
+      if (followsRedis7(machine.clusterLevel)) checkAny(machine, args, Math.min(2, args.length + 1));
       return machine.rawEquals(args[0], args[1]);
     },
     rawget: (...args) =>
-      checkTable(machine, args, 1).get(machine.clusterLevel >= 2 ? checkAny(machine, args, 2) : args[1]),
+      checkTable(machine, args, 1).get(
+        followsRedis7(machine.clusterLevel) ? checkAny(machine, args, 2) : args[1],
+      ),
     rawset: (...args) => {
       const table = checkTable(machine, args, 1);
       checkAny(machine, args, 2);
@@ -137,7 +140,7 @@ export function addBase(machine: Machine): void {
     unpack: (...args) => {
       const table = checkTable(machine, args, 1);
       const from = checkInteger(machine, args, 2, 1);
-      const toNumber = machine.clusterLevel >= 2 ? checkInteger : checkNumber;
+      const toNumber = followsRedis7(machine.clusterLevel) ? checkInteger : checkNumber;
       const to = args[2] === undefined ? table.length() : toNumber(machine, args, 3);
       if (from > to) return NOTHING;
       if (to - from >= machine.maxResults) throw machine.error('too many results to unpack');

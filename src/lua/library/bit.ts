@@ -1,4 +1,5 @@
 /** The `bit` library: 32-bit operations with signed results. */
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import type { LuaFunction, LuaValue } from '../values.js';
@@ -42,7 +43,7 @@ export function addBit(machine: Machine): void {
     rshift: shifted((bits, count) => bits >>> count),
     tobit: (...args) => checkBits(args, 1),
     tohex: (...args) => {
-      const isDefault = machine.clusterLevel >= 2 ? args.length < 2 : args[1] === undefined;
+      const isDefault = followsRedis7(machine.clusterLevel) ? args.length < 2 : args[1] === undefined;
       const digits = isDefault ? 8 : checkBits(args, 2);
       const text = (checkBits(args, 1) >>> 0)
         .toString(16)

@@ -1,5 +1,7 @@
 /** `cjson.decode`, with the errors of lua-cjson. `null` becomes `cjson.null`, which is not nil. */
+
 import { forLongText } from '../../base/encoding/long-text-pattern.js';
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import type { Machine } from '../machine.js';
 import { parseNumber } from '../number-text.js';
 import { NULL_POINTER } from '../pointer.js';
@@ -79,7 +81,7 @@ export class JsonDecoder {
 
   #expected(what: string): Error {
     const character = this.#next();
-    if (this.#machine.clusterLevel >= 2 && !'{}[]:,'.includes(character)) {
+    if (followsRedis7(this.#machine.clusterLevel) && !'{}[]:,'.includes(character)) {
       // lua-cjson reads the whole token first, and reports its errors instead.
       const position = this.#at + 1;
       this.#expectation = what;
@@ -127,7 +129,7 @@ export class JsonDecoder {
     const start = this.#at;
     const number = parseNumber(this.#match(NUMBER));
     if (number !== undefined) return number;
-    const hasSign = this.#machine.clusterLevel >= 2 && /[+-]/.test(this.#text[start]!);
+    const hasSign = followsRedis7(this.#machine.clusterLevel) && /[+-]/.test(this.#text[start]!);
     throw this.#invalid(hasSign ? 'invalid number' : 'invalid token', start);
   }
 

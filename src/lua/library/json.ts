@@ -1,4 +1,5 @@
 /** The `cjson` library. */
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import type { Machine } from '../machine.js';
 import { NULL_POINTER } from '../pointer.js';
 import { LuaTable } from '../table.js';
@@ -63,7 +64,7 @@ export function createJson(machine: Machine, settings: JsonSettings, level: numb
       return [settings.sparseAsObject, settings.sparseRatio, settings.sparseSafe];
     },
   });
-  if (level >= 2)
+  if (followsRedis7(level))
     library.set('new', () => {
       machine.spend(STEPS_OF_LIBRARY);
       return createJson(machine, { ...DEFAULT_JSON }, level);

@@ -2,6 +2,7 @@
  * The `math` library. Where JavaScript does not specify the last digit of a result, a counted run takes it from `lua/legacy/exact-math.ts`,
  * so that all replicas agree. A timed run happens once, and uses the much faster functions of `Math`.
  */
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import * as exact from '../legacy/exact-math.js';
 import type { Machine } from '../machine.js';
 import { scale } from '../scale.js';
@@ -99,7 +100,7 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
       const fraction = Number.isFinite(value) ? value - whole : 0;
       // In C a zero fraction has the sign of the number.
       const isNegative = value < 0 || Object.is(value, -0);
-      return [whole, machine.clusterLevel >= 2 && fraction === 0 && isNegative ? -0 : fraction];
+      return [whole, followsRedis7(machine.clusterLevel) && fraction === 0 && isNegative ? -0 : fraction];
     },
     pow: (...args) => machine.raise(checkNumber(machine, args, 1), checkNumber(machine, args, 2)),
     rad: plain((value) => value * (Math.PI / 180)),

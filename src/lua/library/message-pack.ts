@@ -1,4 +1,5 @@
 /** The `cmsgpack` library. Tables with keys 1 to n are arrays, others maps. */
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import type { Machine } from '../machine.js';
 import { LuaPointer } from '../pointer.js';
 import { LuaTable } from '../table.js';
@@ -127,7 +128,8 @@ class Unpacker {
 
   #table(count: number, isMap: boolean): LuaTable {
     const machine = this.#machine;
-    if (machine.clusterLevel < 2 && count > this.left) throw machine.error('Missing bytes in input.');
+    if (!followsRedis7(machine.clusterLevel) && count > this.left)
+      throw machine.error('Missing bytes in input.');
     if (machine.words < WORDS_OF_LEVEL) machine.overflow();
     machine.words -= WORDS_OF_LEVEL;
     const table = new LuaTable();

@@ -1,6 +1,8 @@
 /** The `redis` library: commands, and what scripts return to clients. */
+
 import { createHash } from 'node:crypto';
 import { encodeLatin1 } from '../../base/encoding/short-bytes.js';
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import type { Machine } from '../machine.js';
 import { formatNumber } from '../number-text.js';
 import { LuaTable } from '../table.js';
@@ -124,7 +126,7 @@ export function addRedis(machine: Machine, runState: RunState): void {
       return NOTHING;
     },
     sha1hex: (...args) => {
-      const isLevel1 = machine.clusterLevel < 2;
+      const isLevel1 = !followsRedis7(machine.clusterLevel);
       if (args.length !== 1)
         throw isLevel1
           ? machine.error('wrong number of arguments')

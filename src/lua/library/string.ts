@@ -1,6 +1,7 @@
 /** The `string` library. Strings have it as methods: `text:upper()`. */
 
 import { findText } from '../../base/encoding/find-text.js';
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import { first, isTruthy, type LuaResult, type LuaValue, NOTHING, typeName } from '../values.js';
@@ -28,7 +29,7 @@ function search(machine: Machine, args: readonly LuaValue[], wantsPositions: boo
     text.length,
     Math.max(0, fromStart(checkInteger(machine, args, 3, 1), text.length) - 1),
   );
-  const special = machine.clusterLevel >= 2 ? SPECIAL : SPECIAL_AT_LEVEL_1;
+  const special = followsRedis7(machine.clusterLevel) ? SPECIAL : SPECIAL_AT_LEVEL_1;
   if (wantsPositions && (isTruthy(args[3]) || !special.test(pattern))) {
     const found = findText(text, pattern, start, machine);
     machine.spendBytes((found === -1 ? text.length : found) - start + pattern.length);

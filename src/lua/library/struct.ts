@@ -1,4 +1,5 @@
 /** The `struct` library: numbers and strings in the binary layout that a format string describes, such as `>I2s`. */
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import type { LuaResult, LuaValue } from '../values.js';
@@ -121,7 +122,9 @@ function unpack(machine: Machine, args: readonly LuaValue[]): LuaResult {
       if (end === -1) {
         machine.scan(text.length);
         const problem = 'unfinished string in data';
-        throw machine.clusterLevel >= 2 ? machine.error(problem) : machine.argumentError(2, problem);
+        throw followsRedis7(machine.clusterLevel)
+          ? machine.error(problem)
+          : machine.argumentError(2, problem);
       }
       values.push(text.slice(at, end));
       size = end - at + 1;
@@ -129,8 +132,8 @@ function unpack(machine: Machine, args: readonly LuaValue[]): LuaResult {
       if (size === 0) {
         const length = values.pop();
         if (typeof length !== 'number') throw machine.error("format 'c0' needs a previous size");
-        size = machine.clusterLevel >= 2 ? Math.trunc(length) : length;
-        const isInvalid = machine.clusterLevel >= 2 && !(size >= 0);
+        size = followsRedis7(machine.clusterLevel) ? Math.trunc(length) : length;
+        const isInvalid = followsRedis7(machine.clusterLevel) && !(size >= 0);
         if (isInvalid || at + size > text.length) throw machine.argumentError(2, 'data string too short');
       }
       values.push(text.slice(at, at + size));

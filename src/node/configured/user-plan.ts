@@ -7,9 +7,11 @@
  * - a password that was recorded once is never set again;
  * - without a record, entries only close an open store.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { parseUser } from '../../access/rules.js';
 import { allUsers, DEFAULT_RULES, DEFAULT_USER, newUser, type UserDescription } from '../../access/user.js';
+import { hasStableUserRules } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { getSalt, isSameUserEntry, toAppliedUser } from '../../cluster/applied-entries.js';
 import type { AppliedUser, ClusterMap } from '../../cluster/map.js';
@@ -27,8 +29,6 @@ type UserPlan = EntryPlan<AppliedUser>;
 
 /** The revision of a user that has not changed since the first map. */
 const FIRST_REVISION = 1;
-/** Clusters that were founded below this level may have given other rules to an entry that names none. */
-const STABLE_RULES_LEVEL = 5;
 
 const isOpen = ({ enabled, withoutPassword }: UserDescription): boolean => enabled && withoutPassword;
 
@@ -136,7 +136,7 @@ function hasOtherRules({ founding }: PlanContext, user: UserDescription, current
   if (rules === toAppliedUser(current).rules) return false;
   const usual = parseUser(user.name, DEFAULT_RULES.join(' '));
   const isUsual = typeof usual !== 'string' && toAppliedUser(usual).rules === rules;
-  return !isUsual || getLevel(founding ?? {}) >= STABLE_RULES_LEVEL;
+  return !isUsual || hasStableUserRules(getLevel(founding ?? {}));
 }
 
 /** Whether a map without a record shows that the entry has changed. It does not if a command may have made the difference. */

@@ -13,7 +13,6 @@ import {
   FIRST_LEVEL,
   type LevelSource,
   type Release,
-  supportsLevel,
   THIS_RELEASE,
   wrongVersionError,
 } from '../../base/levels.js';
@@ -71,7 +70,7 @@ export function requireReadable(disk: Disk, directory: string, release: Release 
   const { format } = contents;
   if (typeof format !== 'number') return;
   const stored = parseLevel(directory, contents);
-  if (!supportsLevel(release, stored.level) && isInCluster(disk, directory))
+  if (stored.level > release.highestLevel && isInCluster(disk, directory))
     throw wrongVersionError(release, stored);
   if (format > IDENTITY_FORMAT)
     throw new QuoinError(
@@ -131,7 +130,7 @@ export function openIdentity(
       );
     }
     const identity: Identity = { nodeId, incarnation: env.random.hex(16), clusterName };
-    disk.replace(path, encodeIdentity(identity, release.lowestLevel, release));
+    disk.replace(path, encodeIdentity(identity, FIRST_LEVEL, release));
     return identity;
   }
   const { value, isSealed } = unsealJson(path, disk.read(path), REMEDY) ?? { value: {}, isSealed: false };
@@ -154,7 +153,7 @@ export function openIdentity(
   const identity: Identity = { nodeId, incarnation, clusterName };
   const stored = parseLevel(directory, value).level;
   // A level left over from an earlier attempt to join must not be carried into the cluster.
-  const level = isInCluster(disk, directory) ? stored : release.lowestLevel;
+  const level = isInCluster(disk, directory) ? stored : FIRST_LEVEL;
   if (!isSealed || format !== IDENTITY_FORMAT || level !== stored)
     disk.replace(path, encodeIdentity(identity, level, release));
   return isSealed ? identity : { ...identity, isOld: true };

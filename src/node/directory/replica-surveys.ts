@@ -40,16 +40,16 @@ export class ReplicaSurveys implements ReplicaSurveyor {
     return listGroupLogs(map, group, this.#protocols);
   }
 
-  async survey(nodes: readonly NodeId[]): Promise<ReadonlyMap<NodeId, readonly ReplicaReport[] | undefined>> {
+  async survey(nodes: readonly NodeId[]): Promise<ReadonlyMap<NodeId, readonly ReplicaReport[]>> {
     const { self, reports } = this.#parts;
     const [own, responses] = await Promise.all([
       nodes.includes(self) ? this.#report() : undefined,
       reports.queryAll(REQUEST, nodes),
     ]);
-    const found = new Map<NodeId, ReplicaReport[] | undefined>(own === undefined ? [] : [[self, own]]);
+    const found = new Map<NodeId, ReplicaReport[]>(own === undefined ? [] : [[self, own]]);
     for (const [node, text] of responses) {
       const { replicas } = asObject(JSON.parse(text) as unknown);
-      found.set(node, Array.isArray(replicas) ? (replicas as ReplicaReport[]) : undefined);
+      if (Array.isArray(replicas)) found.set(node, replicas as ReplicaReport[]);
     }
     return found;
   }

@@ -2,8 +2,8 @@
  * Tracks which nodes of the cluster have free disk space. A node with a full disk reports it once a second, and reports once when
  * it has space again. A node without recent reports either has space or is down, which its links show.
  *
- * From level 4 on, a node also reports while its space would not do for the longest log that the others may keep for it. So a node
- * has enough if it is present at that level and reports nothing. No log is kept for a node whose space is unknown.
+ * A node also reports while its space would not do for the longest log that the others may keep for it. So a node
+ * has enough if it is present and reports nothing. No log is kept for a node whose space is unknown.
  */
 import { type Codec, decode, encode, flag, fromLevel, record, varint } from '../../base/encoding/codec.js';
 import { LIMITS } from '../../base/limits.js';
@@ -20,7 +20,6 @@ const REPORT_TTL_MS = 5000;
 
 /** A node that catches up writes the data to its log, to a checkpoint's redo and to its store. */
 const CATCH_UP_COPIES = 3;
-const FREE_BYTES_LEVEL = 4;
 
 interface SpaceReport {
   readonly isFull: boolean;
@@ -30,7 +29,7 @@ interface SpaceReport {
 /** Earlier levels have only the first field, which they wrote without this table. @level 4 */
 const SPACE_REPORT: Codec<SpaceReport> = record({
   isFull: flag,
-  freeBytes: fromLevel(FREE_BYTES_LEVEL, varint),
+  freeBytes: fromLevel(4, varint),
 });
 
 interface KnownSpace {
@@ -80,7 +79,6 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
   }
 
   getMaxCatchUpBytes(node: NodeId): number {
-    if (this.#peers.level < FREE_BYTES_LEVEL) return 0;
     // The log must not bring this node's own disk close to full either.
     const freeBytes = Math.min(this.#knownSpace.get(node)?.freeBytes ?? 0, this.#ownFreeBytes);
     return Math.min(LIMITS.keptLogBytes, freeBytes / CATCH_UP_COPIES);
@@ -108,10 +106,9 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
     this.#watch.tick(nowMs);
     for (const [node, untilMs] of this.#full) if (nowMs >= untilMs) this.#full.delete(node);
     const isFull = this.#watch.state === 'full';
-    const { level } = this.#peers;
-    if (level >= FREE_BYTES_LEVEL) this.#noteNodesWithSpace(nowMs);
+    this.#noteNodesWithSpace(nowMs);
     const freeBytes = this.#ownFreeBytes;
-    const isLittle = level >= FREE_BYTES_LEVEL && freeBytes < CATCH_UP_COPIES * LIMITS.keptLogBytes;
+    const isLittle = freeBytes < CATCH_UP_COPIES * LIMITS.keptLogBytes;
     const unlessFull = isLittle ? 'little' : 'nothing';
     const report = isFull ? 'full' : unlessFull;
     if (report === this.#reported && (report === 'nothing' || nowMs < this.#nextReportMs)) return;
@@ -120,7 +117,7 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
     const body = encode(
       SPACE_REPORT,
       { isFull, freeBytes: isLittle ? Math.max(0, Math.floor(freeBytes)) : undefined },
-      level,
+      this.#peers.level,
     );
     for (const peer of this.#peers.linkedIds()) this.#peers.sendMessage(peer, MESSAGE.diskSpace, 0, body);
   }

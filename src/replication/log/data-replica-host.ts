@@ -19,8 +19,6 @@ export interface DivergenceListener {
   undecidedSlots(group: number, slots: readonly number[]): void;
   /** Reports a key that differs in such a slot. Version 0 means that the key does not exist. */
   differingKey(bucketId: number, key: Buffer, version: number, other: NodeId, otherVersion: number): void;
-  /** This member has doubts that it cannot pass on at the cluster's level. */
-  slotsWithheld(group: number): void;
   /** A migration or a change of members waits for a node that may have the last copy of damaged keys. */
   olderCopyAwaited(group: number, node: NodeId): void;
   /** This member gives up acknowledged writes, because its new primary lacks them. */

@@ -60,7 +60,7 @@ import { type RegionRead, RemoteQueries } from './remote-queries.js';
 import { ReplicaSets } from './replica-sets.js';
 import { ReplicaTransition } from './replica-transition.js';
 import type { QuorumConfiguration } from './settings.js';
-import { LOSS_MARK_LEVEL, readHeldSlots } from './slot-reading.js';
+import { readHeldSlots } from './slot-reading.js';
 import type { EventualStatistics } from './statistics.js';
 
 /** A comparison of replicas ends when the other side has been silent for this long. */
@@ -701,8 +701,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     if (!canServe || (from !== this.#options.self && this.#isBehind(from))) return undefined;
     const damaged = [...store.damaged()].filter((one) => one.bucketId === bucketId);
     if (damaged.some(({ part }) => part.isDoubt && !part.isLost)) return undefined;
-    const knowsMark = from === this.#options.self || this.#options.level.inUse >= LOSS_MARK_LEVEL;
-    const hasLoss = knowsMark && damaged.some(({ part }) => part.isLost);
+    const hasLoss = damaged.some(({ part }) => part.isLost);
     return readHeldSlots(store.contents, bucketId, firstSlot, endSlot, hasLoss);
   }
 

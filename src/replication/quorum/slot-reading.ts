@@ -22,7 +22,6 @@ const MAX_VISITED_RECORDS = 16_384;
 /** A last record with this slot and empty fields says that damage has destroyed records of the bucket. @level 5 */
 const LOSS_MARK = SLOT_COUNT;
 const EMPTY_FIELDS = Buffer.alloc(4);
-export const LOSS_MARK_LEVEL = 5;
 
 export function readHeldSlots(
   contents: RepairContents,

@@ -26,10 +26,8 @@ const RESPONSE_TIMEOUT_MS = 15_000;
 /** How long the search for a common moment may take. */
 const SEARCH_TIMEOUT_MS = 30_000;
 const PAUSE_MS = 20;
-/** From this level on, every source verifies its copy and reports on it. */
-const REPORT_LEVEL = 4;
 
-type CopiesParts = Pick<BackupParts, 'env' | 'known' | 'leaders' | 'level' | 'logs' | 'time'>;
+type CopiesParts = Pick<BackupParts, 'env' | 'known' | 'leaders' | 'logs' | 'time'>;
 
 export interface GroupPart {
   /** The number of the group's log. */
@@ -40,7 +38,7 @@ export interface GroupPart {
   /** All changes up to this moment have been read. */
   takenMoment: number;
   receivedRecords: number;
-  /** The latest report of the source. There is none below `REPORT_LEVEL`. */
+  /** The latest report of the source. */
   report?: BackupCopyReport;
 }
 
@@ -61,7 +59,6 @@ export class GroupCopies {
   /** The slots of each part at the start. */
   #tags: readonly string[] = [];
   #moment = 0;
-  #hasReports = false;
   /** The last common moment that was found. */
   atMs = 0;
 
@@ -82,7 +79,6 @@ export class GroupCopies {
     await this.#until(async (holdMs) => {
       this.end();
       this.#run = this.#node.env.random.hex(8);
-      this.#hasReports = this.#node.level.inUse >= REPORT_LEVEL;
       this.parts = this.#leaders(new Set(buckets.map(({ replication }) => replication)));
       const responses = await this.#cut(holdMs, ({ group }, pauseMs) => ({
         ask: 'cut',
@@ -210,7 +206,6 @@ export class GroupCopies {
 
   /** Requests the report of a part, and rejects unless all that its source has sent has arrived. No `next` may be in flight. */
   async verify(part: GroupPart): Promise<void> {
-    if (!this.#hasReports) return;
     const request: BackupCall = { ask: 'report', run: this.#run, group: part.group };
     const response = await this.#calls.send(part.node, request, RESPONSE_TIMEOUT_MS);
     part.report = JSON.parse(response.toString('utf8')) as BackupCopyReport;
@@ -233,7 +228,6 @@ export class GroupCopies {
 
   /** Returns those of the copied buckets that their sources have not verified. */
   listUnverified(buckets: readonly BucketDescription[]): UnverifiedBucket[] {
-    if (!this.#hasReports) return buckets.map(({ name }) => ({ name, reason: 'level' }));
     const damaged = new Set(this.parts.flatMap(({ report }) => report?.damagedBuckets ?? []));
     return buckets.filter(({ id }) => damaged.has(id)).map(({ name }) => ({ name, reason: 'damaged' }));
   }

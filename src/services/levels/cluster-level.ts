@@ -1,9 +1,9 @@
 /**
  * Raises the level of the cluster. In a managed cluster the leader of group 0 does so automatically; elsewhere an operator
- * requests it on any node.
+ * requests it on any node. A map below the lowest level of this release is raised to that one at once, by every node.
  *
  * Invariants:
- * - the level rises only to one that every node of the map has just confirmed it supports. So a node that is down blocks the
+ * - above that, the level rises only to one that every node of the map has just confirmed it supports. So a node that is down blocks the
  *   raise until it is removed;
  * - it reaches 6 only when all nodes accept each other's proofs, which they demand from then on;
  * - it rises automatically only when every node is ready, and has run for its `cluster.raiseLevelAfter`.
@@ -143,16 +143,24 @@ export class ClusterLevel implements LevelStatus {
   }
 
   tick(nowMs: number): void {
-    const { level, logs, self, logger } = this.#parts;
+    const { level, logs, self, topology } = this.#parts;
+    const { lowestLevel, highestLevel } = level.release;
     const current = this.#levelOfMap;
-    if (current >= level.release.highestLevel || nowMs < Math.max(this.#nextPollMs, this.#keepsUntilMs))
+    if (current >= highestLevel || nowMs < this.#nextPollMs || this.#lifecycle.notServing !== undefined)
       return;
-    if (this.#lifecycle.notServing !== undefined || logs.getLeader(0) !== self) return;
+    // Nobody is asked, because all nodes that this one accepts speak that level.
+    if (current < lowestLevel) this.#attempt(topology.raiseLevel(lowestLevel).then(() => 0));
     // Nodes that are known to run an older release are polled too, because the hello of an updated node may not arrive here.
+    else if (nowMs >= this.#keepsUntilMs && logs.getLeader(0) === self)
+      this.#attempt(this.#raiseUnlessKept());
+  }
+
+  /** `raising` resolves with the time until the next attempt. */
+  #attempt(raising: Promise<number>): void {
     this.#nextPollMs = Number.POSITIVE_INFINITY;
-    void this.#raiseUnlessKept()
+    void raising
       .catch((error: unknown) => {
-        logger.debug({ error: String(error) }, 'the level was not raised');
+        this.#parts.logger.debug({ error: String(error) }, 'the level was not raised');
         return POLL_INTERVAL_MS;
       })
       .then((pauseMs) => {
@@ -160,7 +168,6 @@ export class ClusterLevel implements LevelStatus {
       });
   }
 
-  /** Resolves with the time until the next attempt. */
   async #raiseUnlessKept(): Promise<number> {
     const reports = await this.releases.queryAll();
     const keptMs = Math.max(...[...reports.values()].map(({ keepsLevelMs }) => keepsLevelMs));

@@ -4,7 +4,6 @@
  */
 import { decode, encode, varint } from '../../base/encoding/codec.js';
 import { QuoinError } from '../../base/errors.js';
-import { getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { ClusterMap, OwnedSlots } from '../../cluster/map.js';
@@ -119,11 +118,11 @@ export class Rebalancer implements MessageReceiver {
     }
   }
 
-  /** Returns the groups with the least data, or undefined if the cluster has no choice or cannot use one. Never rejects. */
+  /** Returns the groups with the least data, or undefined if the cluster has no choice. Never rejects. */
   async measureEmptiestGroups(): Promise<readonly number[] | undefined> {
     const map = this.#host.known.current;
     // Group 0 holds no keys, and a single other group leaves nothing to compare.
-    if (map === undefined || getLevel(map) < 2 || map.groups.length <= 2) return undefined;
+    if (map === undefined || map.groups.length <= 2) return undefined;
     const { reports } = await this.#collect(map, hasAllLeaders, PLACEMENT_TIMEOUT_MS);
     return findEmptiestGroups(map, [...reports.values()]);
   }

@@ -7,7 +7,6 @@
  * later.
  */
 import { LIMITS } from '../../base/limits.js';
-import type { NodeLevel } from '../../base/node-level.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import { TimeBudget } from '../../base/time-budget.js';
 import type { Clock } from '../../env/env.js';
@@ -15,7 +14,6 @@ import type { KeyChangeRecord } from '../../keyspace/change.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { DataReplica } from '../../replication/log/replica/data-replica.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
-import { OMITTED_VALUES_LEVEL } from '../../store/feed/change-codec.js';
 import type { FeedPosition } from '../../store/feed/change-feed.js';
 import { sizeOfChange } from '../../store/feed/change-history.js';
 import { HistoryBudget } from '../../store/feed/history-budget.js';
@@ -98,7 +96,6 @@ export class FeedSource {
   readonly #logs: ReplicatedLogs;
   /** Held requests, by the requesting node and the request number. */
   readonly #waiting = new Map<string, Waiting>();
-  readonly #level: NodeLevel;
   readonly #budget: HistoryBudget;
   readonly #time: TimeBudget;
   readonly #prepared = new WeakSet<DataReplica>();
@@ -106,10 +103,9 @@ export class FeedSource {
   #preparedCount = 0;
   #nextAgingMs = 0;
 
-  constructor(logs: ReplicatedLogs, level: NodeLevel, clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(logs: ReplicatedLogs, clock: Pick<Clock, 'monotonicMs'>) {
     this.#time = new TimeBudget(clock, SHARE);
     this.#logs = logs;
-    this.#level = level;
     this.#budget = new HistoryBudget(() =>
       [...logs.allData()].flatMap(({ machine }) => [...machine.feed.histories]),
     );
@@ -192,7 +188,6 @@ export class FeedSource {
         ? feed.end()
         : feed.read(bucketId, after, maxBytes, {
             findValue: createValueFinder(replica, bucketId),
-            takesOmittedValues: this.#level.inUse >= OMITTED_VALUES_LEVEL,
           });
     const read =
       found === 'gone' && isUnrelated(replica, bucketId) ? { ...feed.end(), slotImports: [] } : found;

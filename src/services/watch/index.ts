@@ -159,7 +159,7 @@ export class Watches implements MessageReceiver, IterationParticipant {
       nextId: this.#nextId,
       send: (number, { send }) => send(number),
     });
-    this.#source = new FeedSource(host.logs, host.level, host.clock);
+    this.#source = new FeedSource(host.logs, host.clock);
     host.driver.addParticipant(this);
   }
 

@@ -13,6 +13,7 @@
 
 import { invariant } from '../../base/errors.js';
 import { type KeyRange, toKeyRange } from '../../base/key-range.js';
+import { clustersElements } from '../../base/legacy/entry-rules.js';
 import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import { quoinExpire } from '../../commands/internal/buckets/quoin-expire.js';
 import { commandById } from '../../commands/registry.js';
@@ -43,8 +44,6 @@ import { ChunkedString } from '../../types/large-strings/chunked-string.js';
 import { BucketKeySpace, type ElementKeySpace, type KeySpaceParts } from './bucket-key-space.js';
 import { Garbage, SLICE } from './garbage.js';
 
-/** From this level on the elements of a new collection are clustered. */
-const CLUSTERED_LEVEL = 2;
 /** Up to this many elements are deleted immediately with their collection. */
 const FEW = 16;
 /** A discarded range of up to this many elements is deleted immediately. */
@@ -91,7 +90,7 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   newId(slot: number): CollectionId {
     if (this.#created.version !== this.version) this.#created = { version: this.version, count: 0 };
     const plainId = newCollectionId(this.version, slot, this.#created.count++);
-    const id = this.#owner.level >= CLUSTERED_LEVEL ? toClusteredId(plainId) : plainId;
+    const id = clustersElements(this.#owner.level) ? toClusteredId(plainId) : plainId;
     // The engine skips its searches below `read` and `has`, so a metered command is charged for the same steps.
     this.engine.keyOrder?.noteNewCollection?.(collectionPrefix(slot, id));
     return id;

@@ -23,9 +23,6 @@ export const slotImport: Codec<SlotImportEntry> = record({
   sourceVersion: varint,
 });
 
-/** The level from which changes can be sent and stored without their values. */
-export const OMITTED_VALUES_LEVEL = 2;
-
 /** Returns the indexes of the changes whose values are omitted, or undefined if there are none. */
 export function listOmitted(changes: readonly KeyChangeRecord[]): readonly number[] | undefined {
   if (!changes.some(({ isValueOmitted }) => isValueOmitted)) return undefined;

@@ -50,8 +50,6 @@ export type Unreadable = 'behind' | 'gone';
 
 interface ReadOptions {
   readonly findValue?: FindValue;
-  /** Whether the reader accepts changes without their values. By default such changes make the read return `gone`. */
-  readonly takesOmittedValues?: boolean;
 }
 
 /** Where the histories of a log are on this node's disk. */
@@ -348,7 +346,7 @@ export class ChangeFeed {
     bucketId: number,
     { term, version }: FeedPosition,
     maxBytes: number,
-    { findValue, takesOmittedValues = false }: ReadOptions = {},
+    { findValue }: ReadOptions = {},
   ): ChangeFeedRead | Unreadable {
     const reached = this.#reached();
     let at = this.#terms.findIndex((known) => known.term === term);
@@ -369,7 +367,7 @@ export class ChangeFeed {
       const found = history.between(version, getTermEnd(at), maxBytes);
       if (found !== undefined) part = fillValues(found, maxBytes, findValue);
     }
-    if (part === undefined || (!takesOmittedValues && !hasAllValues(part))) return 'gone';
+    if (part === undefined) return 'gone';
     const { changes, isAll } = part;
     const through = isAll ? getTermEnd(at) : changes.at(-1)!.version;
     return {

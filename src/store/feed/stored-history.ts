@@ -13,6 +13,7 @@
  * - from level 2 on, a large value that would push out most other changes or overrun the disk is left out of its change;
  * - a failure or corruption here loses only history, never data.
  */
+
 import { ByteReader, DecodeError } from '../../base/encoding/bytes.js';
 import {
   type Codec,
@@ -25,10 +26,11 @@ import {
   varint,
 } from '../../base/encoding/codec.js';
 import { QuoinError } from '../../base/errors.js';
+import { storesOmittedValues } from '../../base/legacy/entry-rules.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KeyChangeRecord } from '../../keyspace/change.js';
 import type { GroupLog, WriteAheadLog } from '../../wal/types.js';
-import { change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL, slotImport } from './change-codec.js';
+import { change, listOmitted, markOmitted, slotImport } from './change-codec.js';
 import { type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
 import type { SlotImportEntry, Term } from './types.js';
 
@@ -117,7 +119,7 @@ export class StoredHistory {
 
   /** Whether `add` accepts a change without its value. */
   get takesOmittedValues(): boolean {
-    return this.#level() >= OMITTED_VALUES_LEVEL;
+    return storesOmittedValues(this.#level());
   }
 
   /** Forgets all changes up to this version. */

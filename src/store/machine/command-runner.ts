@@ -4,6 +4,7 @@
  */
 
 import { isElementsBucket, toOwnerBucketId } from '../../base/key-mapping.js';
+import { seedsEachCommand } from '../../base/legacy/entry-rules.js';
 import { FIRST_LEVEL, getLevel } from '../../base/levels.js';
 import { keyHashToSlot } from '../../base/slots.js';
 import { checkArity } from '../../commands/arity.js';
@@ -189,7 +190,7 @@ export class GroupCommandRunner {
     open.keyspace.level = this.level;
     if (keyHash !== NO_KEY_HASH) open.keyspace.cacheKeyHash(args[0]!, keyHash);
     open.context.nowMs = this.logTimeMs;
-    open.context.seed = this.level >= 2 ? deriveSeed(this.version, position) : this.version;
+    open.context.seed = seedsEachCommand(this.level) ? deriveSeed(this.version, position) : this.version;
     open.context.level = this.level;
     try {
       if (reading) return open.keyspace.readMeter.run(definition, open.context, args);

@@ -1,11 +1,9 @@
 /** An element or a chunk has an internal key, so an error about its damage names the user's key instead. */
+import { namesDamagedOwner } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
 import type { CommandDefinition, ExecutionContext } from '../../commands/definition.js';
 import { formatWholeKey, RecordDamaged } from '../../engine/repair/damage.js';
-
-/** Sessions store the replies of writes, so all replicas must use the same words. */
-const NAMED_OWNER_LEVEL = 4;
 
 /** Returns what a command has thrown, reworded if it is damage in a part of one of the command's keys. */
 export function nameDamagedKey(
@@ -14,7 +12,7 @@ export function nameDamagedKey(
   definition: CommandDefinition,
   args: readonly Buffer[],
 ): unknown {
-  if (!(error instanceof RecordDamaged) || getLevel(context) < NAMED_OWNER_LEVEL) return error;
+  if (!(error instanceof RecordDamaged) || !namesDamagedOwner(getLevel(context))) return error;
   const shape = resolveKeyShape(definition, args);
   for (let n = 0; n < keyCount(shape, args.length); n++) {
     const key = args[keyIndex(shape, n)];

@@ -104,7 +104,10 @@ export interface ScriptMachine
 }
 
 /** Snapshots and repairs copy slots and records between the members of a group. */
-export interface TransferMachine extends AppliedState, Pick<ScriptMachine, 'lastChange'> {
+export interface TransferMachine
+  extends AppliedState,
+    Pick<ScriptMachine, 'lastChange'>,
+    Pick<WriteMachine, 'level'> {
   readonly transfers: SlotTransfers;
   /** Digests of the slots, for comparing replicas. */
   readonly contents: SlotContents;

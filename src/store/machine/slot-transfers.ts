@@ -5,8 +5,8 @@
  */
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import type { NodeLevel } from '../../base/node-level.js';
-import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
-import { DOUBT_LEVEL, LOST_VERSION, startOfLostRange } from '../../engine/repair/damage.js';
+import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import { LOST_VERSION, startOfLostRange } from '../../engine/repair/damage.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import type { OpenBuckets } from '../buckets/open-buckets.js';
 import type { SessionTable } from '../sessions/sessions.js';
@@ -58,28 +58,9 @@ export class SlotTransfers {
     return slots.filter(({ slot, arrival }) => this.#table.mayClaim(slot, arrival));
   }
 
-  /**
-   * Returns whether the slot must stay on this node, because it has doubts below their level. No placeholder of an earlier version makes
-   * its receiver accept and reject the same writes as this replica.
-   */
-  isWithheld(slot: number): boolean {
-    return this.#parts.nodeLevel.inUse < DOUBT_LEVEL && this.isInDoubt(slot);
-  }
-
   /** Fingerprints cover only records, so they cannot show that two copies of such a slot are equal. */
   isInDoubt(slot: number): boolean {
-    return this.#hasDoubt(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
-  }
-
-  get hasWithheldSlots(): boolean {
-    return (
-      this.#parts.nodeLevel.inUse < DOUBT_LEVEL &&
-      this.#hasDoubt(0, KEY_HASH_END) &&
-      this.#table.heldSlots().some((slot) => this.isWithheld(slot))
-    );
-  }
-
-  #hasDoubt(from: number, to: number): boolean {
+    const [from, to] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
     for (const [, { damage }] of this.#buckets.enginesByBucket()) if (damage.hasDoubt(from, to)) return true;
     return false;
   }

@@ -2,6 +2,7 @@
 
 import { ByteSpan } from '../../base/encoding/byte-span.js';
 import { encodeLatin1 } from '../../base/encoding/short-bytes.js';
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import { LIMITS } from '../../base/limits.js';
 import { SpanReply } from '../../keyspace/packed-replies.js';
 import {
@@ -81,7 +82,7 @@ export class ReplyConverter {
     if (reply instanceof DoubleReply) {
       if (isResp3) return field('double', reply.value);
       // Level 1 has JavaScript's `Infinity` instead of `inf`.
-      return this.#level >= 2 ? formatScore(reply.value) : String(reply.value);
+      return followsRedis7(this.#level) ? formatScore(reply.value) : String(reply.value);
     }
     if (reply instanceof VerbatimReply) {
       const text = Buffer.from(reply.text).toString('latin1');
@@ -159,7 +160,7 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
     meter.spendBytes(BYTES_PER_TABLE);
     const special =
       toScalar(value, toLine) ??
-      (meter.clusterLevel >= 2 ? toTypedString(value) : undefined) ??
+      (followsRedis7(meter.clusterLevel) ? toTypedString(value) : undefined) ??
       toMapOrSet(value, (member) => convert(member, depth + 1));
     if (special !== undefined) return special;
     const members: Reply[] = [];

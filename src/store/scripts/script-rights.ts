@@ -8,8 +8,9 @@
  *
  * A command is allowed when a single set allows it and all its keys.
  */
+
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
-import { FIRST_LEVEL } from '../../base/levels.js';
+import { followsRedis7 } from '../../base/legacy/entry-rules.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
 import type { CommandDefinition } from '../../commands/definition.js';
 import { getKeyAccessBits, READS, WRITES } from '../../commands/key-use.js';
@@ -119,7 +120,7 @@ export class ScriptRights {
     if (definition === undefined) return undefined;
     const shape = resolveKeyShape(definition, args);
     const readsAnyKey = definition.readsAnyKey?.(args) !== undefined;
-    const hasDefaultAccess = this.#level === FIRST_LEVEL && DEFAULT_ACCESS_AT_LEVEL_1.has(name);
+    const hasDefaultAccess = !followsRedis7(this.#level) && DEFAULT_ACCESS_AT_LEVEL_1.has(name);
     const access = hasDefaultAccess ? { isWrite: definition.isWrite } : definition;
     const isAllowed = sets.some(({ keys }) => {
       if (readsAnyKey && !keys.some(({ uses, glob }) => (uses & READS) !== 0 && glob.matchesAll))

@@ -5,6 +5,7 @@
  */
 
 import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
+import { followsRedis7, seedsEachCommand, selectsInScripts } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import { checkArity } from '../../commands/arity.js';
@@ -97,7 +98,7 @@ export class ScriptRun implements ScriptHost {
   ) {
     this.#level = getLevel(context);
     this.#node = node;
-    this.#limits = this.#level >= 2 ? (node?.limits ?? LIMITS) : undefined;
+    this.#limits = followsRedis7(this.#level) ? (node?.limits ?? LIMITS) : undefined;
     this.#converter = new ReplyConverter(this.#level, spend);
     this.#call = call;
     this.#isReading = isReading;
@@ -125,8 +126,8 @@ export class ScriptRun implements ScriptHost {
     this.tooEarly = definition === undefined ? commandByName(name) : undefined;
     const tooLarge = this.#limits && checkArgumentSizes(args, this.#limits);
     if (tooLarge !== undefined) return tooLarge;
-    if (this.#level >= 2 && INSPECTING_COMMANDS.has(name)) return this.#inspect(name, args);
-    if (this.#level >= 3 && name === 'select') return this.#select(args);
+    if (followsRedis7(this.#level) && INSPECTING_COMMANDS.has(name)) return this.#inspect(name, args);
+    if (selectsInScripts(this.#level) && name === 'select') return this.#select(args);
     const isOwn = OWN_COMMANDS.has(name);
     if (!isOwn && (definition === undefined || definition.internal))
       return failure(CONNECTION_COMMANDS.test(name) ? NOT_ALLOWED : UNKNOWN);
@@ -226,7 +227,8 @@ export class ScriptRun implements ScriptHost {
     this.#context.keyspace.commandId = definition.id;
     this.mayGrow ||= needsSpace(definition, args, this.#level);
     // Without a new seed, each RANDOMKEY or SRANDMEMBER of the script would make the same choice.
-    if (this.#level >= 2) this.#context.seed = deriveSeed(this.#context.seed ?? 0, this.#executedCount++);
+    if (seedsEachCommand(this.#level))
+      this.#context.seed = deriveSeed(this.#context.seed ?? 0, this.#executedCount++);
     try {
       return definition.execute(this.#context, args);
     } catch (error) {
@@ -237,7 +239,7 @@ export class ScriptRun implements ScriptHost {
 
   allows({ name, args }: HostCommand): boolean | undefined {
     const definition = this.#commandNamed(name);
-    if (this.#level >= 2 && INSPECTING_COMMANDS.has(name))
+    if (followsRedis7(this.#level) && INSPECTING_COMMANDS.has(name))
       return this.#inspectionDenial(name, args) === undefined;
     if (definition === undefined && !CONNECTION_COMMANDS.test(name)) return undefined;
     return this.#rights.denial(name, definition, args) === undefined;

@@ -1,12 +1,11 @@
 /** The first line of a script in Redis 7, such as `#!lua flags=no-writes,allow-stale`, with Redis's errors. */
+
 import { forLongText } from '../../base/encoding/long-text-pattern.js';
+import { acceptsUpstashFlags, followsRedis7 } from '../../base/legacy/entry-rules.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'] as const;
 type ScriptFlag = (typeof FLAGS)[number];
-
-/** From this level on, Upstash's flag `allow-key-locking` and its option `script_name` are accepted, without effect. */
-const UPSTASH_LEVEL = 4;
 
 /** Longest part of the line that an error repeats. */
 const MAX_QUOTED_LENGTH = 128;
@@ -36,7 +35,7 @@ export function parseShebang(
   source: Buffer,
   level: number,
 ): ReadonlySet<ScriptFlag> | ErrorReply | undefined {
-  if (level < 2 || source[0] !== 0x23 || source[1] !== 0x21) return undefined;
+  if (!followsRedis7(level) || source[0] !== 0x23 || source[1] !== 0x21) return undefined;
   const end = source.indexOf(0x0a);
   if (end === -1) return invalid('Invalid script shebang');
   const words = splitWords(source.toString('utf8', 0, end));
@@ -45,11 +44,11 @@ export function parseShebang(
   if (engine !== '#!lua') return invalid('Unexpected engine in script shebang: ', engine);
   const flags = new Set<ScriptFlag>();
   for (const option of options) {
-    if (level >= UPSTASH_LEVEL && option.startsWith('script_name=')) continue;
+    if (acceptsUpstashFlags(level) && option.startsWith('script_name=')) continue;
     if (!option.startsWith('flags=')) return invalid('Unknown lua shebang option: ', option);
     const list = option.slice('flags='.length);
     for (const name of list === '' ? [] : list.split(',')) {
-      if (level >= UPSTASH_LEVEL && name === 'allow-key-locking') continue;
+      if (acceptsUpstashFlags(level) && name === 'allow-key-locking') continue;
       if (!isFlag(name)) return invalid('Unexpected flag in script shebang: ', name);
       flags.add(name);
     }

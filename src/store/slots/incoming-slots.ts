@@ -9,8 +9,10 @@
  * - until the slot is whole, any group that owns it takes it over on this node. It is then no longer incoming;
  * - a whole slot stays whole across a restart: incoming slots are part of each checkpoint, but never of another replica's state.
  */
+
 import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
+import { storesFreezeTerms } from '../../base/legacy/entry-rules.js';
 import type { HeldSlots } from './held-slots.js';
 import { CURRENT_COPY, EMPTY_COPY } from './slot-states.js';
 import type { MigratingSlot, SlotTable } from './slot-table.js';
@@ -90,7 +92,7 @@ export class IncomingSlots {
       const copy = this.#held.getCopy(slot);
       writer.u16(slot);
       writer.varint(this.getArrival(slot));
-      if (copy.state === 'fetched' && copy.freezeTerm !== 0 && level >= 2) {
+      if (copy.state === 'fetched' && copy.freezeTerm !== 0 && storesFreezeTerms(level)) {
         writer.u8(WHOLE_IN_TERM);
         writer.varint(copy.freezeTerm);
       } else writer.u8(copy.state === 'fetched' ? WHOLE : PARTIAL);

@@ -113,7 +113,7 @@ export class Renewals {
       await this.#host.conditions.until(() => this.isWaiting(id), HELLO_TIMEOUT_MS);
     const empty = this.#findEmpty(id);
     if (empty === undefined) throw notWaitingError(id);
-    const { blocking } = await this.#surveyGroups(id);
+    const blocking = await this.#surveyGroups(id);
     if (this.#findIncarnation(id) === empty.node.incarnation) return [];
     if (this.#findEmpty(id) !== empty) throw notWaitingError(id);
     // A client would retry NO_LEADER at other nodes, and report only the error of the last one.
@@ -156,13 +156,8 @@ export class Renewals {
     const { id, incarnation } = empty.node;
     // In a large cluster only the node's neighbours survey its groups.
     if (!peers.keepsLinkTo(id) && this.#listGroups(id).length > 0) return;
-    const { blocking, hasEarlierRelease } = await this.#surveyGroups(id);
+    const blocking = await this.#surveyGroups(id);
     if (this.#findEmpty(id) !== empty) return;
-    // A node of 0.8 reports no replicas, so the shortage may not exist. That node proposes the renewal itself.
-    if (blocking.length > 0 && hasEarlierRelease) {
-      empty.waitReason = undefined;
-      return;
-    }
     const reason = blocking.length === 0 ? undefined : describeWait(id, blocking);
     if (reason !== undefined && reason !== empty.waitReason)
       logger.warn(
@@ -185,23 +180,21 @@ export class Renewals {
     return listDependentGroups(map, id).filter((group) => replicas.listLogs(map, group.id).length > 0);
   }
 
-  async #surveyGroups(id: NodeId): Promise<{ blocking: GroupDescription[]; hasEarlierRelease: boolean }> {
+  async #surveyGroups(id: NodeId): Promise<GroupDescription[]> {
     const { known, replicas } = this.#host;
     const others = new Set(this.#listGroups(id).flatMap(listPossibleVoters));
     others.delete(id);
     // A replaced primary leads until it hears of its successor, which may be the empty node.
     const isPrimaryInDoubt = this.#mayHaveMissedFailover();
-    const responses = [...(await replicas.survey([...others])).values()];
-    const reports = responses.flatMap((response) => response ?? []);
+    const reports = [...(await replicas.survey([...others])).values()].flat();
     // A group or a log that has begun during the survey has no reports, and so waits for the next one.
     const map = known.latest!;
     const selectReports = (log: number) => reports.filter((report) => report.log === log);
-    const blocking = this.#listGroups(id).filter(
+    return this.#listGroups(id).filter(
       (group) =>
         (isPrimaryInDoubt && hasManualFailover(group)) ||
         replicas.listLogs(map, group.id).some((log) => !canRefill(map, group, selectReports(log))),
     );
-    return { blocking, hasEarlierRelease: responses.includes(undefined) };
   }
 }
 

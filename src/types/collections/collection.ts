@@ -17,6 +17,7 @@
 
 import { concatBytes } from '../../base/encoding/short-bytes.js';
 import { SPREAD } from '../../base/key-mapping.js';
+import { rebuildsCollections, storesInline } from '../../base/legacy/entry-rules.js';
 import { getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import { formatWholeKey } from '../../engine/repair/damage.js';
@@ -36,10 +37,6 @@ import {
   type StoredCollectionType,
 } from './stored-value.js';
 
-/** From this level on a new collection is inline. */
-const INLINE_LEVEL = 2;
-/** From this level on a command that removes most of a collection rebuilds it from the elements that stay. */
-const REBUILD_LEVEL = 2;
 /** Up to this many elements are always removed one by one, which leaves no garbage. */
 const FEW_REMOVALS = 256;
 /** Sorting fewer new elements than this gains nothing. */
@@ -90,7 +87,7 @@ function newCollection(keyspace: KeySpace, key: Buffer, type: StoredCollectionTy
 }
 
 function createMetadata(keyspace: KeySpace, key: Buffer, type: StoredCollectionType): AnyMetadata {
-  if (type !== 'stream' && getLevel(keyspace) >= INLINE_LEVEL) return { type, count: 0, records: NO_RECORDS };
+  if (type !== 'stream' && storesInline(getLevel(keyspace))) return { type, count: 0, records: NO_RECORDS };
   const id = requireElements(keyspace).newId((keyspace.keyMapping ?? SPREAD).computeSlot(key));
   return { type, id, count: 0, details: NO_DETAILS };
 }
@@ -199,7 +196,7 @@ export class Collection {
 
   /** Returns whether a command that removes this many elements should call `clear`, and add those that stay. */
   shouldRebuild(removedCount: number, level: number): boolean {
-    if (level < REBUILD_LEVEL || !isRebuildCheaper(removedCount, this.count)) return false;
+    if (!rebuildsCollections(level) || !isRebuildCheaper(removedCount, this.count)) return false;
     // Ranks are unreliable in a collection that has lost elements.
     return this.count === this.countElements();
   }

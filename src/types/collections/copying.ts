@@ -5,17 +5,18 @@
 
 import { SPREAD } from '../../base/key-mapping.js';
 import { toKeyRange } from '../../base/key-range.js';
-import { FIRST_LEVEL } from '../../base/levels.js';
-import { LIMITS } from '../../base/limits.js';
+import { copiesLargeCollections } from '../../base/legacy/entry-rules.js';
 import { collectionPrefix, ownerKey } from '../../keyspace/element-keys.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { NO_COLLECTIONS } from './command-rejection.js';
 import { type CollectionMetadata, encodeMetadata } from './stored-value.js';
 
+const MAX_ELEMENTS_AT_LEVEL_1 = 65_536;
+
 const TOO_MANY = ErrorReply.of(
   'VALUE_TOO_LARGE',
-  `COPY copies up to ${LIMITS.maxCopiedElements} elements of a collection`,
+  `COPY copies up to ${MAX_ELEMENTS_AT_LEVEL_1} elements of a collection`,
 );
 
 /** Copies the elements and returns the value to store under the new key, which must be empty and in the same slot. */
@@ -29,7 +30,7 @@ export function copyElements(
   if (elements === undefined) throw NO_COLLECTIONS;
   const slot = (keyspace.keyMapping ?? SPREAD).computeSlot(newKey);
   const prefix = collectionPrefix(slot, metadata.id);
-  const limit = level === FIRST_LEVEL ? LIMITS.maxCopiedElements : Number.POSITIVE_INFINITY;
+  const limit = copiesLargeCollections(level) ? Number.POSITIVE_INFINITY : MAX_ELEMENTS_AT_LEVEL_1;
   const names: Buffer[] = [];
   const note = (key: Buffer): boolean => names.push(key.subarray(prefix.length)) <= limit;
   let from = prefix;

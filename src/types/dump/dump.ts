@@ -3,7 +3,10 @@
  *
  *   dump = type u8 | value (`value-codec.ts`) | RDB version u16 | CRC-64 of all before it
  */
+
 import { ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
+import { hasFullDumps } from '../../base/legacy/entry-rules.js';
+import { LOWEST_LEVEL } from '../../base/levels.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { LATEST_VERSION, LEVEL_1_TYPES } from '../legacy/level-1-dumps.js';
 import { crc64 } from './crc64.js';
@@ -17,9 +20,6 @@ import {
   UnsupportedValue,
   writeValue,
 } from './value-codec.js';
-
-/** From this level on dumps carry the expiry of fields, all encodings are read, and malformed values are rejected as in Redis. */
-export const FULL_DUMPS_LEVEL = 2;
 
 const CHECKSUM_BYTES = 8;
 const FOOTER_BYTES = 2 + CHECKSUM_BYTES;
@@ -62,9 +62,9 @@ export function encodeDump(value: DumpedValue, version?: number): Buffer {
 }
 
 /** Returns the value, or the error that RESTORE replies. Throws `CommandRejection` for a stream that is too large. */
-export function decodeDump(dump: Buffer, level = FULL_DUMPS_LEVEL): DumpedValue | ErrorReply {
+export function decodeDump(dump: Buffer, level = LOWEST_LEVEL): DumpedValue | ErrorReply {
   if (dump.length < FOOTER_BYTES) return WRONG_FOOTER;
-  const isStrict = level >= FULL_DUMPS_LEVEL;
+  const isStrict = hasFullDumps(level);
   const version = dump.readUInt16LE(dump.length - FOOTER_BYTES);
   if (isStrict ? !isKnownVersion(version) : version > LATEST_VERSION) return WRONG_FOOTER;
   if (!crc64(dump.subarray(0, -CHECKSUM_BYTES)).equals(dump.subarray(-CHECKSUM_BYTES))) return WRONG_FOOTER;

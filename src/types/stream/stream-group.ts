@@ -29,8 +29,6 @@ const OWNED = Buffer.from([4]);
 export const UNKNOWN = -1n;
 
 export const NEVER_ACTIVE = -1;
-/** Below this level a consumer counts as active whenever it is seen, so that its record has only one time. */
-export const ACTIVE_TIME_LEVEL = 3;
 
 export interface Consumer {
   readonly name: Buffer;

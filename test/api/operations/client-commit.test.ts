@@ -5,7 +5,6 @@ import {
   type CommitOperation,
   encodeCommitOperations,
 } from '../../../src/base/encoding/commit-operations.js';
-import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { bucketOf, bytes, SHIPPED_BUCKET, TestMachine } from '../../support/nodes/test-machine.js';
 
@@ -23,7 +22,7 @@ const PUT = {
 } as const;
 
 function parse(operations: readonly CommitOperation[], changes: Target = {}) {
-  const target = { bucket: SHIPPED_BUCKET, limits: LIMITS, level: HIGHEST_LEVEL, fencingToken: undefined };
+  const target = { bucket: SHIPPED_BUCKET, limits: LIMITS, fencingToken: undefined };
   return parseClientCommit(encodeCommitOperations(operations), { ...target, ...changes });
 }
 
@@ -75,7 +74,6 @@ test.each<[string, boolean, CommitOperation[], Target]>([
   ['only conditions', false, [CHECK, RANGE], {}],
   ['a condition and a write', true, [CHECK, PUT], {}],
   ['conditions on a connection that allows stale reads', true, [CHECK], { needsLog: true }],
-  ['conditions that nodes of level 4 would ignore in a read', true, [CHECK], { level: 4 }],
 ])('whether a commit with %s goes through the log is %s', (_, isLogged, operations, target) => {
   expect(parse(operations, target).definition.isWrite).toBe(isLogged);
 });

@@ -11,10 +11,8 @@ import { createRequest } from '../../support/fakes/scripted-routes.js';
 import { bucketOf, bytes } from '../../support/nodes/test-machine.js';
 
 class Connection {
-  readonly level = { inUse: 3 };
   readonly submitted: Request[] = [];
   readonly pipeline = new Pipeline({
-    level: this.level,
     submit: (request) => void this.submitted.push(request),
   });
   readonly replies: unknown[][] = [];
@@ -155,10 +153,8 @@ describe('a read whose write has arrived', () => {
     expect(connection.send(['get a', 'del a'])).toEqual(['get a']);
   });
 
-  test('is not logged below level 3, or after a reply that a session would not remember', () => {
-    const old = openConnection();
-    old.level.inUse = 2;
-    for (const connection of [old, openConnection(Buffer.alloc(LIMITS.maxRememberedReplyBytes + 1))])
-      expect(connection.send(['get a', 'del a'])).toEqual(['get a']);
+  test('is not logged after a reply that a session would not remember', () => {
+    const connection = openConnection(Buffer.alloc(LIMITS.maxRememberedReplyBytes + 1));
+    expect(connection.send(['get a', 'del a'])).toEqual(['get a']);
   });
 });

@@ -1,7 +1,6 @@
 /** The Sentinel port. The commands of StackExchange.Redis and Lettuce are replayed in the order in which their sources send them. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { APPLICATION_RULES } from '../../../src/access/user.js';
-import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
@@ -150,15 +149,6 @@ test('each port names its own kind, and idle nodes exchange no addresses', async
 test('without a Sentinel port, the Redis port names the announced addresses', async () => {
   const { leader, follower, toMapped, run, connect } = await openMapped({}, false);
   expect(await run(await connect(follower), FIND_MASTER)).toEqual(toMapped(leader));
-});
-
-test('below level 4 a node knows only the advertised addresses of the others', async () => {
-  const { leader, follower, run, connectToSentinel } = await openMapped({
-    release: { ...THIS_RELEASE, highestLevel: 3 },
-  });
-  const client = await connectToSentinel(follower);
-  expect(await run(client, FIND_MASTER)).toEqual(leader.status.self().resp.split(':'));
-  expect(await run(client, 'SENTINEL SENTINELS mymaster')).toEqual([]);
 });
 
 test('a node without a leader names the last master, until it counts as cut off', async () => {

@@ -2,7 +2,6 @@
 
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { computeScriptHash } from '../../../src/commands/internal/scripts/sources.js';
 import { startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../../support/resp-socket.js';
@@ -218,11 +217,6 @@ it('a transaction flushes a bucket whose keys live together, and no other', asyn
   const together = { ...node.data.bucketById(0)!, slot: 0 };
   node.store.drop('default');
   node.store.add(together);
-  node.store.level = 1;
-  expect((await run(client, 'MULTI', 'FLUSHDB', 'DISCARD'))[1]).toMatchObject({
-    message: expect.stringContaining('needs level 2'),
-  });
-  node.store.level = HIGHEST_LEVEL;
   await run(client, 'SET a 1', 'MULTI', 'SET b 1', 'FLUSHDB', 'SET c 1');
   expect(await run(client, 'EXEC', 'KEYS *')).toEqual([['OK', 'OK', 'OK'], ['c']]);
 });

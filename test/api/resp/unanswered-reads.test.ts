@@ -125,9 +125,8 @@ describe('a write of a key in an eventual bucket', () => {
 });
 
 /** Opens a client in a bucket whose keys live together. It has had one small reply before a write. */
-async function openDefault(level: number): Promise<TestServer & { client: RespSocket }> {
+async function openDefault(): Promise<TestServer & { client: RespSocket }> {
   const node = new FakeNode();
-  node.store.level = level;
   node.store.add({ id: 9, name: 'main', replication: 'raft', engine: 'memory', ttlMs: 0, slot: 1 });
   const server = await openServer({}, node);
   const client = await server.connect();
@@ -158,7 +157,7 @@ describe('a write of a key in a linearizable bucket', () => {
     ["EVAL_RO return(redis.call('get','col')) 0", 'DEL col'],
     ['SCAN 0', 'DEL col'],
   ])('waits for the pending %s: %s', async (read, write) => {
-    const { client, ...server } = await openDefault(3);
+    const { client, ...server } = await openDefault();
     const { node } = server;
     pipeline(client, read);
     await until(() => node.held.length > 0, 'the read');
@@ -171,7 +170,7 @@ describe('a write of a key in a linearizable bucket', () => {
   });
 
   it('goes out with the reads that arrive with it, which run once like writes', async () => {
-    const { client, node } = await openDefault(3);
+    const { client, node } = await openDefault();
     const jobs = ['a', 'b', 'c'];
     pipeline(client, ...jobs.flatMap((job) => [`RPUSH l ${job}`, 'LRANGE l 0 -1', 'LTRIM l 1 -1']), 'LLEN l');
     await until(() => node.held.length === 10, 'all at once');
@@ -181,7 +180,7 @@ describe('a write of a key in a linearizable bucket', () => {
   });
 
   it('does not let a read overtake a logged one', async () => {
-    const { client, node } = await openDefault(3);
+    const { client, node } = await openDefault();
     pipeline(client, 'GET col', 'GET other', 'DEL col');
     await until(() => node.held.length === 3, 'all at once');
     expect(node.held[1]?.request).toMatchObject({ definition: { name: 'get' }, ordered: true });
@@ -190,7 +189,7 @@ describe('a write of a key in a linearizable bucket', () => {
   });
 
   it('logs no read behind a pending one of its keys, which costs a pipeline one round trip', async () => {
-    const { client, node } = await openDefault(3);
+    const { client, node } = await openDefault();
     const commands = Array.from({ length: 20 }, () => ['GET a', 'MGET a col', 'DEL col']).flat();
     pipeline(client, ...commands);
     await until(() => node.held.length > 0, 'the reads');
@@ -202,7 +201,7 @@ describe('a write of a key in a linearizable bucket', () => {
   });
 
   it('counts the keys only after the earlier reads', async () => {
-    const { client, node } = await openDefault(3);
+    const { client, node } = await openDefault();
     pipeline(client, 'GET col', 'DBSIZE');
     await until(() => node.held.length > 0, 'the read');
     expect(listHeld(node)).toEqual(['get']);
@@ -212,11 +211,10 @@ describe('a write of a key in a linearizable bucket', () => {
   });
 
   it.each([
-    ['while nodes of level 2 may lead', 2, 'small', 'get col'],
-    ['after a reply that sessions would not remember', 3, 'x'.repeat(70_000), 'get col'],
-    ['when a single read may be long', 3, 'small', 'hgetall col'],
-  ])('waits for a read that arrives with it %s', async (_when, level, value, read) => {
-    const { client, ...server } = await openDefault(level);
+    ['after a reply that sessions would not remember', 'x'.repeat(70_000), 'get col'],
+    ['when a single read may be long', 'small', 'hgetall col'],
+  ])('waits for a read that arrives with it %s', async (_when, value, read) => {
+    const { client, ...server } = await openDefault();
     const { node } = server;
     node.holding = false;
     await client.command('SET', 'col', value);

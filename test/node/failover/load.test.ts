@@ -8,7 +8,6 @@ import { observeLongReads, submitLongReads } from '../../../sim/faults/long-read
 import { type StarvationKind, starve } from '../../../sim/faults/starvation.js';
 import { SentinelClient } from '../../../sim/resp/sentinel-client.js';
 import { listShards } from '../../../sim/shards.js';
-import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 
@@ -148,15 +147,6 @@ describe('the master stays, and each write runs once,', () => {
     for (let key = 0; key < 200; key++) world.submit(world.nodes.get(first)!, ['GET', `cold${key}`]);
     await world.pass(8000);
     expect(loads).toBeGreaterThanOrEqual(200);
-    expect(await finish()).toEqual(UNDISTURBED);
-  });
-
-  test('when it starves at level 4, where no report would keep the lead from returning', async () => {
-    const { world, first, starveFor, finish } = await startCluster({
-      release: { ...THIS_RELEASE, highestLevel: 4 },
-    });
-    starveFor(8000, 'quota', 0.02, () => [first]);
-    await world.pass(8000);
     expect(await finish()).toEqual(UNDISTURBED);
   });
 });

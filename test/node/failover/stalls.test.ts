@@ -1,6 +1,5 @@
 /** What a stall does to requests beyond the single commands of `outcomes.test.ts`, with the shipped timers. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { OLDER_RELEASE } from '../../../sim/faults/updates.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
@@ -157,19 +156,6 @@ test('a leader that stutters misses a follower that hangs', async () => {
   }
   await world.pass(100);
   expect(client.closes).toBe(1);
-});
-
-test('below level 5 a follower closes its writers after a common pause, and their writes run once', async () => {
-  const { world, nodes, follower, pause, connect, finish } = await open({
-    release: { ...OLDER_RELEASE, highestLevel: 4 },
-  });
-  const client = await connect(follower);
-  client.send('INCR k');
-  await world.pass(0.5);
-  pause(HANG_MS, 0, 1, 2);
-  client.send('INCR k');
-  await finish(client);
-  expect([await world.run(nodes[0]!, ['get', 'k']), client.closes]).toEqual(['2', 1]);
 });
 
 test('idle writers stay connected through a common pause, also outside their group', async () => {

@@ -1,7 +1,6 @@
 /** Nodes that ask for their own removal, and ephemeral nodes, which the cluster removes when they are gone. */
 import { describe, expect, test } from 'vitest';
 import { toEphemeralId } from '../../../src/base/ephemeral-ids.js';
-import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { explainNotLeft, explainNotReady } from '../../../src/embed/wait-reasons.js';
 import type { Node } from '../../../src/node/node.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
@@ -59,16 +58,14 @@ describe('leave', () => {
   });
 });
 
-describe.each([1, THIS_RELEASE.highestLevel])('at level %d an ephemeral node', (highestLevel) => {
-  const release = { ...THIS_RELEASE, highestLevel };
-
+describe('an ephemeral node', () => {
   test('gives its address to its successor at once, and is removed when it is gone', async () => {
-    const { world, join, nodes } = await startThree('ephemeral', { release });
+    const { world, join, nodes } = await startThree('ephemeral');
     const [first] = nodes;
     const { groups } = first.status.map()!;
     for (const random of ['a', 'b']) {
       const id = toEphemeralId('app', random);
-      const node = await world.start(3, { id, roles: ['coordinator'], join, release });
+      const node = await world.start(3, { id, roles: ['coordinator'], join });
       await world.until('it is ready', () => node.status.ready(), 4000);
       expect(await world.run(node, ['GET', 'key:1'])).toBe('key:1');
       await world.pass(7000);
@@ -84,7 +81,7 @@ describe.each([1, THIS_RELEASE.highestLevel])('at level %d an ephemeral node', (
   });
 });
 
-describe('an ephemeral node', () => {
+describe('an ephemeral node with a known id', () => {
   const id = toEphemeralId('app', 'a');
 
   test('that was cut off is removed, and learns it when it is back', async () => {

@@ -3,11 +3,9 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { patchHidden } from '../../../sim/patch.js';
-import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import type { Node } from '../../../src/node/node.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
-import { SLOT_MIGRATION_KINDS } from '../../../src/replication/log/migration/slot-migrator.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import { SlotView } from '../../../src/replication/log/replica/slot-view.js';
 import { SLOT_TRANSFER_KINDS } from '../../../src/replication/log/transfer/slot-transfer-codec.js';
@@ -19,9 +17,6 @@ import { bytes } from '../../support/nodes/test-machine.js';
 /** The key is in a slot of group 1. Each group has three of the five nodes, beginning with the node of its number. */
 const KEY = 'f';
 const SLOT = computeSlot(bytes(KEY));
-/** This key is in a slot of group 2. */
-const KEY_OF_TARGET = 'b';
-const LEVEL_2: StartOptions = { release: { ...THIS_RELEASE, highestLevel: 2 } };
 
 /** Skips the calls of a replica's method for which `isSkipped` is true. */
 function skipCalls(method: string, isSkipped: (replica: DataReplica, args: unknown[]) => boolean): void {
@@ -56,28 +51,6 @@ async function startCluster(seed: string, options: StartOptions = {}) {
   };
 }
 
-test('at level 2 a replica that has missed the end of a migration leaves the slot to its next owner', async () => {
-  const { world, first, getReplica, planMove } = await startCluster('ended migration', LEVEL_2);
-  const behind = getReplica('n4', 2);
-  const { incomingSlots } = behind.machine;
-  dropMessages(behind, SLOT_TRANSFER_KINDS, () => true);
-  let isCutOff = false;
-  const checkCutOff = (): boolean => {
-    isCutOff ||= incomingSlots.has(SLOT);
-    return isCutOff;
-  };
-  skipCalls('receive', (replica) => checkCutOff() && replica === behind);
-  dropMessages(behind, SLOT_MIGRATION_KINDS, checkCutOff);
-  for (const group of [2, 3]) {
-    await planMove(group);
-    await world.until('the slot has arrived', () => first.status.map()!.slotOwners[SLOT] === group);
-  }
-  expect(isCutOff).toBe(true);
-  await world.pass(10_000);
-  const { slotTable, missingSlots } = getReplica('n4', 3).machine;
-  expect([slotTable.isOwnedHere(SLOT), missingSlots.has(SLOT)]).toEqual([true, false]);
-});
-
 test('a node that leaves the target before the import keeps the frozen slot for the source', async () => {
   const { world, first, getReplica, planMove } = await startCluster('leaves the target');
   onTestFinished(
@@ -96,22 +69,6 @@ test('a node that leaves the target before the import keeps the frozen slot for 
   await world.until('the node has left the target', () => target.failed);
   expect(source.machine.slotTable.isHeld(SLOT)).toBe(true);
   expect(source.machine.contents.getFingerprint(SLOT)).not.toBe(0);
-});
-
-test('at level 2 the copy of a member that is behind in the log does not count for the import', async () => {
-  const { world, first, getReplica, planMove } = await startCluster('holder behind', LEVEL_2);
-  await world.until('the preferred member leads', () => getReplica('n2', 2).leading);
-  const [behind, lacking] = [getReplica('n3', 2), getReplica('n4', 2)];
-  let isFaulty = true;
-  skipCalls('receive', (replica) => isFaulty && replica === behind);
-  dropMessages(lacking, SLOT_TRANSFER_KINDS, () => isFaulty);
-  expect(await world.run(first, ['SET', KEY_OF_TARGET, 'missed'])).toBe('+OK');
-  await planMove(2);
-  await world.until('the member has the slot', () => behind.machine.incomingSlots.has(SLOT));
-  await world.pass(2000);
-  expect(getReplica('n2', 2).machine.slotTable.slots.owns(SLOT)).toBe(false);
-  isFaulty = false;
-  expect(await world.run(first, ['GET', KEY])).toBe('kept');
 });
 
 test('a slot survives the loss of the only member that has applied its import', async () => {

@@ -4,11 +4,9 @@ import { changeLimits } from '../../../sim/limits.js';
 import { patchHidden, patchMethod } from '../../../sim/patch.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import type { Node } from '../../../src/node/node.js';
-import { MESSAGE } from '../../../src/peers/frame.js';
 import { Appointment } from '../../../src/protocol/primary/appointment.js';
 import { MigratedSlots } from '../../../src/replication/log/migration/migrated-slots.js';
 import { MigrationOrder } from '../../../src/replication/log/migration/migration-order.js';
-import { SlotMigrator } from '../../../src/replication/log/migration/slot-migrator.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import { SlotView } from '../../../src/replication/log/replica/slot-view.js';
 import { readSlotImport } from '../../../src/store/slots/slot-entries.js';
@@ -159,28 +157,6 @@ test('a restart and a hand-over hold no write while the new shards have not star
   expect(await world.run(primary, ['SET', early, 'restarted'])).toBe('+OK');
   await world.settled(replica.admin.failovers.order(1, replica.id));
   expect(await world.run(replica, ['SET', early, 'handed over'])).toBe('+OK');
-});
-
-test('a successor serves leaving slots when the target ignores its fence, as Quoin 0.8 does', async () => {
-  const { world, replica, early, late } = await planResharding();
-  migrateWithoutWaiting();
-  undos.push(
-    patchHidden(SlotMigrator.prototype, 'receive', (_migrator, [from, kind, body, nowMs], next) => {
-      if (kind === MESSAGE.keptSlotsRequest) return undefined;
-      return next([
-        from,
-        kind,
-        kind === MESSAGE.slotsRequest ? (body as Buffer).subarray(0, -1) : body,
-        nowMs,
-      ]);
-    }),
-  );
-  world.crash(PRIMARY);
-  await world.settled(replica.admin.failovers.order(1));
-  const target = await world.start(TARGET, AFTER);
-  await world.until('a slot has arrived', () => hasArrived(target, early));
-  expect(await world.run(replica, ['SET', late, 'served'])).toBe('+OK');
-  expect(hasArrived(target, late)).toBe(false);
 });
 
 const UNHEARD = 'written without knowing of the resharding';

@@ -1,6 +1,8 @@
 /** Manual failover of shards loses no write unasked: replaced primaries, late orders, silent members and hung primaries. */
+
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { interceptOrders } from '../../../sim/faults/failovers.js';
+import { createOldRelease } from '../../../sim/faults/updates.js';
 import { changeLimits } from '../../../sim/limits.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
@@ -12,7 +14,6 @@ import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
 /** This key is in the first of two shards. */
 const KEY = ['a', 'b', 'c', 'd'].find((key) => computeSlot(Buffer.from(key)) % 2 === 0)!;
 const PAIR: StartOptions = { shards: shardsOn([0, 1], [2]), buckets: BUCKETS };
-const LEVEL_4: StartOptions = { release: { ...THIS_RELEASE, highestLevel: 4 } };
 
 /** The bucket with `acks: 0` rules out elections. */
 function trio(acks: 0 | 1 | 'all'): StartOptions {
@@ -105,21 +106,6 @@ describe('a replaced primary that starts before its successor', () => {
   });
 });
 
-test('an updated store keeps the epochs of earlier failovers once its level is raised', async () => {
-  const { world, node, order, restart } = await startStore({ ...PAIR, ...LEVEL_4 });
-  const hasEpochs = (): boolean[] =>
-    world.machines.map(({ disk }) => disk.list('/data').includes('epochs.json'));
-  expect(await order(2, 'shard0-replica1')).toBe('shard0-replica1');
-  for (const number of [0, 1, 2]) {
-    world.crash(number, 'keep');
-    await restart(number, { release: THIS_RELEASE });
-  }
-  expect(hasEpochs()).toEqual([false, false, false]);
-  await world.settled(node(2).admin.level.raise());
-  await world.until('all have stored the epoch', () => hasEpochs().every(Boolean));
-  expect(await order(2, 'shard0')).toBe('shard0');
-});
-
 test.each([1, 2])('a primary that has just begun to hang is replaced at node %i', async (at) => {
   const { world, hang, order, increment, primaryAt, read } = await startStore(PAIR);
   hang(0, 3000);
@@ -169,8 +155,8 @@ test('discarded writes are counted when the new primary has compacted its log', 
 });
 
 describe('with only one of three members left, a failover', () => {
-  test.each([{}, LEVEL_4])('needs force with acks 1 (%j)', async (release) => {
-    const { world, node, order, increment, restart, read } = await startStore({ ...trio(1), ...release });
+  test('needs force with acks 1', async () => {
+    const { world, node, order, increment, restart, read } = await startStore(trio(1));
     world.crash(1);
     await increment(0, 4);
     for (const number of [0, 2]) world.crash(number);
@@ -178,7 +164,6 @@ describe('with only one of three members left, a failover', () => {
     await expect(order(1)).rejects.toThrow('shard0 and shard0-replica2 may have the only copies');
     expect(await order(1, undefined, true)).toBe('shard0-replica1');
     expect(await read(1)).toBeNull();
-    if (release === LEVEL_4) return;
     await restart(0);
     await world.until('it has the new state', () => node(0).status.ready());
     expect(node(0).status.counters().discardedWrites).toBe(4);
@@ -352,4 +337,20 @@ describe('without a sync for each write', () => {
       expect(node(1).status.counters().discardedWrites).toBe(3);
     },
   );
+});
+
+test('a store of level 4 learns the epochs of its earlier failovers at its first start', async () => {
+  const { world, order, restart } = await startStore({ ...PAIR, release: createOldRelease(4) });
+  expect(await order(2, 'shard0-replica1')).toBe('shard0-replica1');
+  for (const number of [0, 1, 2]) {
+    world.crash(number, 'keep');
+    // That level had no such file.
+    world.machines[number]!.start().env.disk.remove('/data/epochs.json');
+    world.crash(number, 'keep');
+  }
+  for (const number of [0, 1, 2]) await restart(number, { release: THIS_RELEASE });
+  await world.until('all have stored the epoch', () =>
+    world.machines.every(({ disk }) => disk.list('/data').includes('epochs.json')),
+  );
+  expect(await order(2, 'shard0')).toBe('shard0');
 });

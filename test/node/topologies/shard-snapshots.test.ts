@@ -3,7 +3,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { patchHidden } from '../../../sim/patch.js';
-import { THIS_RELEASE } from '../../../src/base/levels.js';
 import type { Node } from '../../../src/node/node.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import type { ReplicaState } from '../../../src/replication/log/replica/state/replica-state.js';
@@ -92,17 +91,3 @@ test.each(CASES)(
     expect(await world.run(node, ['DBSIZE'])).toBe(0);
   },
 );
-
-test('at level 2 a replica that is appointed during the checkpoint of its snapshot leads with that state', async () => {
-  const options = { ...OPTIONS, release: { ...THIS_RELEASE, highestLevel: 2 } };
-  const { world, states } = await startShard(options);
-  world.crash(1);
-  await write(world, world.nodes.get(0)!, SHARED_KEYS, 2 * SHARED_KEYS);
-  await world.pass(500);
-  world.commitLatencyMs = 2000;
-  const node = await world.start(1, options);
-  await world.until('the checkpoint begins', () => states.get(node.id)!.rules.snapshot === 'decided');
-  world.crash(0);
-  await appoint(world, node);
-  await expectAll(world, node, 2 * SHARED_KEYS);
-});

@@ -1,10 +1,10 @@
 /**
- * The limits that need a cluster which takes too long to form: one of an earlier level, or of very many nodes. The probed node
+ * The limits that need a cluster which takes too long to form: one of very many nodes. The probed node
  * gets the first map of such a cluster, as if it had crashed right after the formation. It is the only storage node.
  */
 import { expect, onTestFinished } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { FIRST_LEVEL, HIGHEST_LEVEL, THIS_RELEASE } from '../../../src/base/levels.js';
+import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { firstMap } from '../../../src/cluster/formation.js';
 import { KnownMap } from '../../../src/cluster/known-map.js';
 import type { NodeDescription } from '../../../src/cluster/map.js';
@@ -20,7 +20,7 @@ const HEAP_MB = 256;
 const SETTINGS = ['cluster.raiseLevelAfter=never', 'storage.checkpointInterval=1s'];
 
 /** The absent nodes have the ports of the fleet's last node, which does not run. */
-async function startInCluster(highestLevel: number, absentNodes: number): Promise<ProbedNode> {
+async function startInCluster(absentNodes: number): Promise<ProbedNode> {
   const roles = { n2: ['coordinator'], n3: ['coordinator'] };
   const node = await ProbedNode.prepare(HEAP_MB, {
     nodes: 4,
@@ -42,7 +42,7 @@ async function startInCluster(highestLevel: number, absentNodes: number): Promis
   const describe = (id: string, { resp, http, grpc } = node.description): NodeDescription => ({
     ...{ id, resp, http, grpc, incarnation, zone: '', weight: 1 },
     roles: id === 'n1' ? ['storage', 'coordinator'] : ['coordinator'],
-    release: { ...THIS_RELEASE, highestLevel },
+    release: THIS_RELEASE,
   });
   const nodes = [
     describe('n1'),
@@ -66,18 +66,8 @@ async function restart(node: ProbedNode): Promise<void> {
 }
 
 export const CLUSTER_PROBES: ByLimit<(limit: number) => Promise<void>> = {
-  async maxCopiedElements(limit) {
-    const node = await startInCluster(FIRST_LEVEL, 0);
-    for (let count = 0; count < limit; count += 4096)
-      await node.send(['SADD', '{a}from', ...times(4096, (index) => `m${count + index}`)]);
-    expect(await node.send(['COPY', '{a}from', '{a}to'])).toBe(1);
-    await node.send(['SADD', '{a}from', 'one more']);
-    await expect(node.send(['COPY', '{a}from', '{a}to', 'REPLACE'])).rejects.toThrow('COPY copies up to');
-    await restart(node);
-    expect(await node.send(['SCARD', '{a}to'])).toBe(limit);
-  },
   async maxNodes(limit) {
-    const node = await startInCluster(HIGHEST_LEVEL, limit - 2);
+    const node = await startInCluster(limit - 2);
     const { fleet } = node;
     const words = ['--join', node.description.grpc];
     const countNodes = async () => ((await node.http('/v1/nodes')) as { nodes: unknown[] }).nodes.length;

@@ -1,6 +1,6 @@
 /**
- * A real node with a capped heap meets the limits of a cluster of level 1, and of one with very many nodes.
- * It varies `test/cluster/cluster-size.test.ts` and `test/types/large-collections.virtual.test.ts`.
+ * A real node with a capped heap meets the limits of a cluster with very many nodes.
+ * It varies `test/cluster/cluster-size.test.ts`.
  */
 import { test } from 'vitest';
 import { LIMITS, type LimitName } from '../../../src/base/limits.js';

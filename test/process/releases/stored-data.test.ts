@@ -11,6 +11,7 @@ import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import {
   expectEqualReplicas,
   expectKeys,
+  expectLowestLevel,
   expectMigration,
   expectNewWrites,
   expectPendingWrites,
@@ -84,13 +85,14 @@ describe.each(RELEASES.filter(({ version }) => IS_CAMPAIGN || !CAMPAIGN_RELEASES
         configure({ fleet, ...manifest }, { stage: 'grown', quorum: { repairInterval: '1s' } });
         await startAll(fleet);
         await expectKeys(fleet, manifest);
-        await raiseLevel(fleet);
+        await expectLowestLevel(fleet);
         await expectMigration(fleet);
         await expectKeys(fleet, manifest);
         await expectPendingWrites(fleet, manifest);
         if (hasFeature(version, 'users')) await expectUser(fleet);
         if (topology === 'managed' && hasFeature(version, 'tables'))
           await expectStructures(fleet, version, ['early', 'late']);
+        await raiseLevel(fleet);
         await expectNewWrites(fleet, manifest);
         await expectEqualReplicas(fleet);
 

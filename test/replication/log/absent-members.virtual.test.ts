@@ -102,11 +102,10 @@ test.each(variants([{ keptLogBytes: 140_000 }, { retainedLogEntries: 100 }]))(
   },
 );
 
-test.each(['reported', 'forgotten in a restart', 'unknown at level 3'])(
+test.each(['reported', 'forgotten in a restart'])(
   'no log is retained for an absent member whose small disk is %s',
   async (kind) => {
-    const release = { version: 'older', lowestLevel: 1, highestLevel: 3 };
-    const cluster = await startCluster(SMALL_LOG, 'raft', kind === 'unknown at level 3' ? { release } : {});
+    const cluster = await startCluster(SMALL_LOG);
     cluster.shrinkDisk(2);
     await cluster.world.pass(TWO_CHECKPOINTS_MS);
     cluster.world.crash(2);

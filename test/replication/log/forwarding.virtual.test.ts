@@ -216,20 +216,16 @@ describe('a forwarded request', () => {
     );
   });
 
-  test.each([5, 300_000])('gets the log position with a reply of %i bytes from level 4 on', (sizeBytes) => {
+  test.each([5, 300_000])('gets the log position with a reply of %i bytes', (sizeBytes) => {
     const fixture = new Fixture();
     const position = { logNumber: 1, term: 2, index: 3, offset: 4 };
-    const [before, after] = [3, 4].map((level) => {
-      fixture.hub.onLevelRaise(level);
-      new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(REQUEST)).respond(
-        Buffer.alloc(sizeBytes),
-        position,
-      );
-      return fixture.replies().at(-1)!;
-    });
-    expect(decodeForwardedReply(before!, BOOT)?.position).toBeUndefined();
-    expect(decodeForwardedReply(after!, BOOT)?.position).toEqual(position);
-    expect(after!.toString('hex', 0, 16)).toContain('0a01020304');
+    new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(REQUEST)).respond(
+      Buffer.alloc(sizeBytes),
+      position,
+    );
+    const reply = fixture.replies().at(-1)!;
+    expect(decodeForwardedReply(reply, BOOT)?.position).toEqual(position);
+    expect(reply.toString('hex', 0, 16)).toContain('0a01020304');
   });
 
   test('and its replies match their golden bytes', () => {

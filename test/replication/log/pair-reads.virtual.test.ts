@@ -1,7 +1,6 @@
 /** Reads that a follower and its leader confirm between them: what they cost, and their order. */
 import { describe, expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../../sim/env/network-faults.js';
-import { THIS_RELEASE } from '../../../src/base/levels.js';
 import type { Node } from '../../../src/node/node.js';
 import { PendingReads } from '../../../src/replication/log/replica/reads/pending-reads.js';
 import type { ReadConsistency } from '../../../src/replication/request.js';
@@ -73,7 +72,6 @@ describe('a linearizable read', () => {
   test.each<[string, number, StartOptions]>([
     ['with five voters', 5, { replicas: 5 }],
     ['with a primary', 3, { buckets: [{ ...BUCKET, replication: 'primary', primary: { acks: 1 } }] }],
-    ['at level 2', 3, { release: { ...THIS_RELEASE, highestLevel: 2 } }],
   ])('waits for a heartbeat round of the leader %s', async (_, count, options) => {
     const nodes = await DistantNodes.start(count, options);
     const roundTrips = await nodes.countRoundTrips(nodes.followers[0]!);

@@ -161,25 +161,10 @@ function loseReflectedWrite(isThirdBehind: boolean, level = 2) {
   return { world, primary };
 }
 
-test('at level 2 a replica drops a snapshot that reflects an entry which the next primary lacks', () => {
-  const { world } = loseReflectedWrite(false);
-  expect(world.run('GET', 'k')).toBe('99');
-  world.agree();
-});
-
 test('a snapshot includes the entries that it reflects, so its receiver can lead and apply writes', () => {
   const { world } = loseReflectedWrite(true, 3);
   expect(world.run('GET', 'k')).toBe('late');
   expect(world.run('APPEND', 'k', 'r')).toBe(5);
-  world.agree();
-});
-
-test('at level 2 a replica does not lead while its log lacks an entry that its snapshot reflects', () => {
-  const { world, primary } = loseReflectedWrite(true);
-  world.pass(5000);
-  expect(world.running.some(({ replica }) => replica.leading)).toBe(false);
-  primary.start();
-  expect(world.run('GET', 'k')).toBe('late');
   world.agree();
 });
 

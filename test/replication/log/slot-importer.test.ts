@@ -24,7 +24,6 @@ function createNode(draws: number[] = []) {
   const clock = { nowMs: 0 };
   let source: LocalSourceReplica | undefined;
   const host = {
-    level: { inUse: 0 },
     env: { clock: { monotonicMs: () => clock.nowMs }, random: { integer: () => draws.shift() ?? 0 } },
     peers: { connected: () => true, beginMessage: () => undefined },
     driver: { schedule: () => {} },

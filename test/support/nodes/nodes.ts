@@ -230,8 +230,7 @@ export class NodeWorld {
         removeDiskStore: () => this.contents[number]!.wipe(),
         ...(options.rebuildsStores === true
           ? {
-              rebuildDiskStore: (_directory: string, level: number) =>
-                rebuildContents(this.contents[number]!, new Map(), env, level),
+              rebuildDiskStore: () => rebuildContents(this.contents[number]!, new Map(), env),
             }
           : {}),
         release: options.release,

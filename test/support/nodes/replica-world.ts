@@ -193,7 +193,6 @@ class Life {
     const spools = new SpoolDirectory({
       env,
       logger: SILENT_LOGGER,
-      level,
       engines,
       diskSpace,
       directory: SPOOLS,
@@ -219,7 +218,6 @@ class Life {
           self: member.id,
           clock: env.clock,
           peers: this.hub,
-          driver: this.driver,
           hasLogs: () => true,
         }),
         scriptWatch: new ScriptWatch(env, SILENT_LOGGER, LIMITS.scriptTimeoutMs),
@@ -401,7 +399,6 @@ export class ReplicaWorld {
   readonly findings: string[] = [];
   readonly divergence: DivergenceListener = {
     olderCopyAwaited: () => {},
-    slotsWithheld: () => {},
     writesDiscarded: () => {},
     wrongSlots: (_group, slots) => this.findings.push(`wrong: ${slots.join()}`),
     undecidedSlots: (_group, slots) => this.findings.push(`undecided: ${slots.join()}`),

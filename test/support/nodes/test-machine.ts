@@ -29,7 +29,7 @@ import { BatchBuilder } from '../../../src/store/machine/batch.js';
 import type { GroupStateMachine } from '../../../src/store/machine/group-state-machine.js';
 import { CLOCK_BEHIND } from '../../../src/store/machine/roles.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
-import { EFFECTS_LEVEL, mayRunScript } from '../../../src/store/scripts/trial/runs-script.js';
+import { mayRunScript } from '../../../src/store/scripts/trial/runs-script.js';
 import { LocalSlots } from '../../../src/store/slots/local-slots.js';
 import type { SlotRange } from '../../../src/store/slots/slot-ranges.js';
 import { readSlotPart } from '../../../src/store/slots/slot-stream.js';
@@ -138,7 +138,7 @@ export class TestMachine {
 
   /** As on a leader, a command with scripts runs in a trial, and its entry carries the effects. */
   write(definition: CommandDefinition, args: readonly Buffer[], requestId = this.#createRequestId()): Reply {
-    if (!this.hasTrials || this.level < EFFECTS_LEVEL || !mayRunScript(definition, args))
+    if (!this.hasTrials || this.level === 1 || !mayRunScript(definition, args))
       return this.#append(requestId, definition, args);
     let checks = 0;
     const { timeLimit = { isExpired: () => ++checks > MAX_TIME_CHECKS } } = this;

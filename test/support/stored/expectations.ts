@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { z } from 'zod';
 import { waitFor } from '../../../bench/support/wait.js';
-import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
+import { getLevel, HIGHEST_LEVEL, LOWEST_LEVEL } from '../../../src/base/levels.js';
 import { type Bucket, connect } from '../../../src/client/index.js';
 import { IS_CAMPAIGN } from '../effort.js';
 import { type Fleet, TIMEOUT_MS } from '../processes/fleet.js';
@@ -59,6 +59,13 @@ export async function expectUser(fleet: Fleet): Promise<void> {
 }
 
 /** Resolves when all nodes have stored the highest level. */
+/** No command and no wait is needed for this. */
+export async function expectLowestLevel(fleet: Fleet): Promise<void> {
+  await expect
+    .poll(() => NODES.filter((id) => getLevel(readStoredMap(fleet, id)) < LOWEST_LEVEL), DEADLINE)
+    .toEqual([]);
+}
+
 export async function raiseLevel(fleet: Fleet): Promise<void> {
   const raise = async (): Promise<true> => {
     const response = await fetch(`http://${fleet.node('n1').http}/v1/cluster/level`, { method: 'POST' });

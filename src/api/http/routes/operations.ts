@@ -11,9 +11,7 @@
 
 import type { JsonObject } from '../../../base/encoding/json-values.js';
 import { ERRORS, QuoinError } from '../../../base/errors.js';
-import { getLevel } from '../../../base/levels.js';
 import { LIMITS } from '../../../base/limits.js';
-import { quoinAtomic } from '../../../commands/internal/quoin-atomic.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { QuorumChoice } from '../../../replication/request.js';
@@ -82,11 +80,9 @@ function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Below level 3 a list with a command on a collection is rejected, and other lists run without a rollback. */
-function needsRollback({ node }: Gateway, operations: readonly PostedOperation[]): boolean {
+function needsRollback(operations: readonly PostedOperation[]): boolean {
   if (operations.some(({ kind }) => kind.right === undefined)) return true;
-  const isAvailable = node.status.level.inUse >= getLevel(quoinAtomic);
-  return isAvailable && operations.length > 1 && operations.some(({ kind }) => kind.mayFail);
+  return operations.length > 1 && operations.some(({ kind }) => kind.mayFail);
 }
 
 function parseOptions({ gateway, path, query, request }: RouteContext) {
@@ -155,7 +151,7 @@ export const runOperations: HttpRoute = {
     const replies = await commitSteps(gateway, bucket, operations, {
       fencingToken,
       session,
-      rollsBack: needsRollback(gateway, operations),
+      rollsBack: needsRollback(operations),
       describeCrossSlot: (index) => `the keys of [0] and [${index}] lie in different slots`,
     });
     if (replies === undefined) {

@@ -5,19 +5,11 @@
 import { LIMITS } from '../../../base/limits.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { sizeOfArguments } from '../../../replication/request.js';
-import type { ServerState } from '../server-state.js';
 import { allowsStaleReads } from '../session/cut-off.js';
 import type { ClientSession } from '../session/session.js';
 
-const IMPLICIT_READS_LEVEL = 4;
-
-export function maySendAsRead(
-  client: ClientSession,
-  args: readonly Buffer[],
-  { node }: ServerState,
-): boolean {
+export function maySendAsRead(client: ClientSession, args: readonly Buffer[]): boolean {
   return (
-    node.status.level.inUse >= IMPLICIT_READS_LEVEL &&
     // Behind a write it takes the log anyway, and as a read it would hold back the next write.
     client.link.pendingWrites === 0 &&
     // EVAL and EXEC are linearizable on every connection.

@@ -5,14 +5,12 @@
  * that does not answer in time keeps its last figures.
  */
 
-import { getLevel } from '../../../base/levels.js';
 import { keepsLogsFor } from '../../../cluster/logs.js';
 import {
   type KeyCounts,
   parseKeyCounts,
   quoinCountKeys,
 } from '../../../commands/internal/quoin-count-keys.js';
-import { dbsize } from '../../../commands/keys/dbsize.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
@@ -96,7 +94,7 @@ export class KeyCounter {
     this.#pending.add(bucket.id);
     return new Promise((resolve) => {
       node.data.submit({
-        definition: node.status.level.inUse < getLevel(quoinCountKeys) ? dbsize : quoinCountKeys,
+        definition: quoinCountKeys,
         bucket,
         args: [],
         consistency: 'linearizable',

@@ -10,7 +10,6 @@ import type { ClientSession } from '../session/session.js';
 import { describeClient, getClientType } from './client-list.js';
 
 const REQUEST = JSON.stringify({ about: 'clients' });
-const REQUEST_LEVEL = 3;
 
 interface RemoteClient {
   readonly type: string;
@@ -43,7 +42,7 @@ export class RemoteClients {
   /** Resolves to the lines of the nodes that respond in time, for connections of one type or of all. */
   async list(type: string | undefined): Promise<string[]> {
     const { status } = this.#node;
-    if (status.level.inUse < REQUEST_LEVEL || status.state().phase !== 'serving') return [];
+    if (status.state().phase !== 'serving') return [];
     this.#query ??= this.#fetch().finally(() => {
       this.#query = undefined;
     });

@@ -11,7 +11,6 @@ import type { SentinelConfiguration } from '../../../config/types.js';
 import type { NodeServer } from '../../../node/types.js';
 
 const REQUEST = JSON.stringify({ about: 'sentinel' });
-const REQUEST_LEVEL = 4;
 const CHECK_INTERVAL_MS = 200;
 /** A node can restart with other settings before it counts as unreachable, so queries renew the reports at this age. */
 const MAX_AGE_MS = 5000;
@@ -67,7 +66,7 @@ export class AnnouncedAddresses {
     const isNeeded = this.hasSentinelPort || this.#own.resp !== undefined;
     if (!isNeeded || this.#isFetching || nowMs - this.#checkedAtMs < CHECK_INTERVAL_MS) return;
     const { id: self, status } = this.#node;
-    if (status.level.inUse < REQUEST_LEVEL || status.state().phase !== 'serving') return;
+    if (status.state().phase !== 'serving') return;
     this.#checkedAtMs = nowMs;
     const peers = status.membership
       .states()

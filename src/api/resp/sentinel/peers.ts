@@ -6,7 +6,6 @@ import { asObject } from '../../../base/encoding/json-values.js';
 import type { NodeServer } from '../../../node/types.js';
 import type { WriteHolds } from './write-holds.js';
 
-const NOTICE_LEVEL = 4;
 /** ioredis pauses for up to a second between two rounds of look-ups. Once it has connected, it replaces its subscriptions. */
 export const RECONNECT_MS = 2000;
 
@@ -29,14 +28,6 @@ export interface HoldResponse {
   /** Whether the node may have sent its clients away itself, so that they are looking up the master. */
   readonly hasDismissedClients: boolean;
 }
-
-/** A node of 0.8 holds nothing, and has announced its own handover already. */
-const FROM_EARLIER_RELEASE: HoldResponse = {
-  sentAtMs: Infinity,
-  progressAtMs: 0,
-  isDrained: true,
-  hasDismissedClients: true,
-};
 
 export class SentinelPeers {
   /** The latest responses to each running drain, by node. */
@@ -76,7 +67,6 @@ export class SentinelPeers {
   send(to: string, notice: Notice): void {
     const { id, status } = this.node;
     if (to === id) this.#receive(id, this.#respond(id, notice));
-    else if (status.level.inUse < NOTICE_LEVEL) this.#receive(to, {});
     else if (status.peerConnected(to)) status.reports.sendNotice(to, JSON.stringify(notice));
   }
 
@@ -98,8 +88,6 @@ export class SentinelPeers {
 
   #receive(from: string, response: unknown): void {
     const { about, drain, sentAtMs, isDrained, isProgressing, hasDismissedClients } = asObject(response);
-    if (about === undefined)
-      for (const responses of this.responses.values()) responses.set(from, FROM_EARLIER_RELEASE);
     if (about !== 'hold') return;
     const responses = this.responses.get(Number(drain));
     const previous = isProgressing === true ? undefined : responses?.get(from);

@@ -1,9 +1,6 @@
 /** The checks that run before a command's keys are checked, and the queuing of commands in a transaction. */
 
 import { getKeyMapping } from '../../../base/key-mapping.js';
-import { getLevel } from '../../../base/levels.js';
-import { levelTooLow } from '../../../commands/command-levels.js';
-import { quoinRemoveAll } from '../../../commands/internal/buckets/quoin-remove-all.js';
 import { isForTransactions } from '../../../commands/internal/transaction.js';
 import { flushdb } from '../../../commands/keys/flushdb.js';
 import type { ErrorReply } from '../../../keyspace/reply.js';
@@ -94,11 +91,8 @@ export function queueCommand(
   // A transaction is one command of one bucket's log.
   if (entry.name === 'select' && !client.hasSelected(args[0])) return NOT_IN_TRANSACTION;
   const { data } = entry;
-  if (data === flushdb && getKeyMapping(client.bucket).areTogether) {
-    const level = server.node.status.level.inUse;
-    if (level < getLevel(quoinRemoveAll)) return levelTooLow({ ...quoinRemoveAll, name: data.name }, level);
+  if (data === flushdb && getKeyMapping(client.bucket).areTogether)
     return transaction.add(client.bucket, entry, args, sizeBytes);
-  }
   if (
     entry.inTransaction === 'refused' ||
     (data !== undefined && !isForTransactions(data, getKeyMapping(client.bucket)))

@@ -138,7 +138,6 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     this.#parser = new RequestParser(server.limits, server.inputBudget);
     const { node } = server;
     this.#pipeline = new Pipeline({
-      level: node.status.level,
       submit: (request) => {
         if (this.isAbandoned && request.definition.isWrite) request.completion.complete(CANCELLED);
         else node.data.submit(request);

@@ -19,12 +19,6 @@ import { replyToFailedCondition } from '../restore/checks.js';
 import { type DecodedTransaction, parseTransaction } from '../transaction.js';
 import { collectReplies } from './quoin-exec.js';
 
-/**
- * Nodes of level 4 ignore conditions, so none are sent before this level. The receiver checks them at any level, because it may
- * learn of the new level later than the sender.
- */
-export const READ_CONDITIONS_LEVEL = 5;
-
 function checkConditions(
   context: ExecutionContext,
   { fencingToken, watched, commands }: DecodedTransaction,

@@ -13,8 +13,6 @@ import type { MemberId } from './member-ids.js';
 
 /** The interval of the members' reports (`../replica/state-reports.ts`). */
 export const STATE_REPORT_MS = 1000;
-/** From this level on, the reports have the applied index. */
-export const APPLIED_INDEX_LEVEL = 5;
 
 /** These durations are in election timeouts. A report is judged more mildly, because a follower learns of commits late. */
 const OWN_LAG = 1 / 4;
@@ -72,7 +70,7 @@ export class MemberLag {
       this.#reports.set(member, { appliedIndex: 0, waitMs: Number.POSITIVE_INFINITY });
   }
 
-  /** Returns whether a member, possibly this one, is known to lag. Below level 5 no other member is. */
+  /** Returns whether a member, possibly this one, is known to lag. */
   isLagging(member: MemberId): boolean {
     if (member === this.#self)
       return this.#startsWithBacklog || this.#ownWaitMs > OWN_LAG * this.#electionTimeoutMs;

@@ -2,9 +2,8 @@
  * Tells group 0 which of the slots that are planned to leave this node's groups are empty. These become active together, and are frozen
  * without being copied first. The mark only affects the length of the pause: whatever such a slot holds at its freeze is fetched.
  */
-import { getLevel } from '../../../base/levels.js';
 import { LIMITS } from '../../../base/limits.js';
-import { decodeSlots, EMPTY_SLOTS_LEVEL, findNextMoves } from '../../../cluster/active-slots.js';
+import { decodeSlots, findNextMoves } from '../../../cluster/active-slots.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import type { MigrationReport } from '../../../cluster/map-change.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
@@ -35,7 +34,7 @@ export class EmptySlots {
   tick(nowMs: number): void {
     const { leads, measureSlots, report } = this.#options;
     const map = this.#options.map();
-    if (map?.activeSlots === undefined || getLevel(map) < EMPTY_SLOTS_LEVEL) return;
+    if (map?.activeSlots === undefined) return;
     if (nowMs < this.#nextCheckMs || this.#isReporting) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const moves = map.moves?.filter(({ from }) => leads(from)) ?? [];

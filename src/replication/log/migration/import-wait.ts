@@ -4,10 +4,9 @@
  *
  * If the source cannot send the slots, a follower asks for a snapshot of its own group, and a leader hands over.
  *
- * Invariant: from level 3 on an import is applied without its slots only when they can come in no other way. They are then missing,
- * like damaged ones. Below that level only shards with manual failover wait, and for a limited time.
+ * Invariant: an import is applied without its slots only when they can come in no other way. They are then missing,
+ * like damaged ones.
  */
-import { KEPT_MOVES_LEVEL } from '../../../cluster/kept-moves.js';
 import type { FetchedImport } from '../../../store/slots/slot-entries.js';
 import type { SlotReplica } from '../transfer/slot-replica.js';
 import type { SlotImporter } from './slot-importer.js';
@@ -24,18 +23,15 @@ type WaitingReplica = Pick<SlotReplica, 'host' | 'leader' | 'votersWithData' | '
 export class ImportWait {
   readonly #replica: WaitingReplica;
   readonly #importer: SlotImporter;
-  readonly #waitsBelowLevel: boolean;
   #wait: { readonly index: number; readonly sinceMs: number } | undefined;
 
-  constructor(replica: WaitingReplica, importer: SlotImporter, waitsBelowLevel: boolean) {
+  constructor(replica: WaitingReplica, importer: SlotImporter) {
     this.#replica = replica;
     this.#importer = importer;
-    this.#waitsBelowLevel = waitsBelowLevel;
   }
 
   /** Returns whether the import entry at this index must wait, and has its slots fetched if so. */
   holds(index: number, slotImport: FetchedImport): boolean {
-    if (!this.#isSourceKeeping && !this.#waitsBelowLevel) return false;
     if (this.#wait?.index !== index) this.#wait = { index, sinceMs: this.#nowMs };
     if (this.#importer.awaitImport(slotImport) && !this.#givesUp(index)) return true;
     this.end();
@@ -48,9 +44,7 @@ export class ImportWait {
   }
 
   get isStalled(): boolean {
-    return (
-      this.#wait !== undefined && this.#isSourceKeeping && this.#nowMs - this.#wait.sinceMs >= STALLED_MS
-    );
+    return this.#wait !== undefined && this.#nowMs - this.#wait.sinceMs >= STALLED_MS;
   }
 
   get needsSnapshot(): boolean {
@@ -60,17 +54,12 @@ export class ImportWait {
   /** A voter that has the entry would have taken over from this leader if it had the slots. Any other voter may still have them. */
   #givesUp(index: number): boolean {
     if (this.#quietMs < GIVE_UP_MS) return false;
-    if (!this.#isSourceKeeping) return true;
     const replica = this.#replica;
     return (
       replica.leader === replica.host.self &&
       this.#importer.hasSourceLostAwaited &&
       replica.votersWithData.every((node) => node === undefined || replica.hasLogUpTo(node, index))
     );
-  }
-
-  get #isSourceKeeping(): boolean {
-    return this.#replica.host.level.inUse >= KEPT_MOVES_LEVEL;
   }
 
   get #quietMs(): number {

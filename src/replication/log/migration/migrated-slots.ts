@@ -11,8 +11,6 @@
  */
 
 import { ByteReader, ByteWriter } from '../../../base/encoding/bytes.js';
-import { getLevel } from '../../../base/levels.js';
-import { KEPT_MOVES_LEVEL } from '../../../cluster/kept-moves.js';
 import { type ClusterMap, getFounders, getShardCounts, hasManualFailover } from '../../../cluster/map.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import { computeShard, listShardMoves, movementTo, type ShardMove } from '../../../placement/modulo.js';
@@ -59,7 +57,7 @@ export function mayLoseFreeze(map: ClusterMap | undefined, group: number): boole
 /** Returns whether the group forgets slots only when their target has confirmed them to it. */
 export function asksTarget(map: ClusterMap, group: number): boolean {
   const isShard = map.groups.find(({ id }) => id === group)?.name !== undefined;
-  return mayLoseFreeze(map, group) || (isShard && getLevel(map) >= KEPT_MOVES_LEVEL);
+  return mayLoseFreeze(map, group) || isShard;
 }
 
 export class MigratedSlots {

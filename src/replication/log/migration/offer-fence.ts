@@ -44,7 +44,7 @@ const FENCE_MESSAGE: Codec<FenceMessage> = record({
   slots: listOf(record<ArrivedSlots>({ first: u16, last: u16, movement: varint })),
 });
 
-/** A fence travels behind a `keptSlotsRequest` of group 0 without slots, which Quoin 0.8 ignores. */
+/** A fence travels behind a `keptSlotsRequest` of group 0 without slots. */
 const PREFIX = Buffer.alloc(5);
 
 export function encodeFenceMessage(message: FenceMessage): Buffer {
@@ -113,7 +113,7 @@ export class OfferFence {
       const request = { source, target, term: this.#term, slots: awaited.filter(({ to }) => to === target) };
       if (this.#mayHaveStarted(map, target))
         host.slots.toLeader(target, MESSAGE.keptSlotsRequest, encodeFenceMessage(request));
-      else this.release(target);
+      else this.#release(target);
     }
     return false;
   }
@@ -126,10 +126,10 @@ export class OfferFence {
   }
 
   receiveResponse({ target, term, slots }: FenceMessage): void {
-    if (term === this.#term && this.#freeze(slots.flatMap(toSlots))) this.release(target);
+    if (term === this.#term && this.#freeze(slots.flatMap(toSlots))) this.#release(target);
   }
 
-  release(target: number): void {
+  #release(target: number): void {
     this.#releasedTargets.add(target);
   }
 

@@ -5,7 +5,7 @@
  * Invariants:
  * - only a freeze that the next leader is certain to know is offered;
  * - with manual failover, no slot is frozen on request until every member has stored the plan;
- * - a slot is forgotten only after it has arrived, and from level 3 on only when every member of the target has it. The map says
+ * - a slot is forgotten only after it has arrived, and only when every member of the target has it. The map says
  *   so (`cluster/kept-moves.ts`), or in a sharded store the target's leader (`migrated-slots.ts`).
  */
 import { ByteReader } from '../../../base/encoding/bytes.js';
@@ -119,8 +119,6 @@ export class SlotExporter {
     const reader = new ByteReader(body);
     const group = reader.varint();
     const wanted = readMigratingSlots(reader);
-    // A target of Quoin 0.8 never responds to a fence, but requests slots only when its map shows its imports.
-    if (reader.remainingBytes === 0) this.#fence?.release(group);
     const { machine, host } = this.#replica;
     const { slotTable } = machine;
     const leaving = wanted.filter((moved) => slotTable.isLeaving(moved));
@@ -130,11 +128,9 @@ export class SlotExporter {
     }
     const map = host.slots.map();
     if (map === undefined || !this.#mayFreeze(map, group)) return;
-    // An empty slot is frozen before it is fetched, so requests for a withheld one would wait until the level rises.
     const slots = wanted.filter(
       ({ slot, move }) =>
         slotTable.slots.owns(slot) &&
-        !machine.transfers.isWithheld(slot) &&
         slotTable.getLatestMigration(slot) < move &&
         this.#replica.olderCopies.mayMigrate(slot),
     );

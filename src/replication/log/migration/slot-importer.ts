@@ -18,7 +18,6 @@
 import { ByteReader } from '../../../base/encoding/bytes.js';
 import { decode, encode } from '../../../base/encoding/codec.js';
 import { invariant } from '../../../base/errors.js';
-import { EMPTY_SLOTS_LEVEL } from '../../../cluster/active-slots.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import { PeerRequests } from '../../../peers/peer-requests.js';
 import type { NodeId } from '../../../protocol/log-core.js';
@@ -292,16 +291,12 @@ export class SlotImporter implements SlotTarget {
     return nowMs >= incoming.nextRequestMs && incoming.transfer?.isShared !== true;
   }
 
-  /** Groups the slots that one freeze has frozen for good. Senders below level 3 expect a single slot. */
+  /** Groups the slots that one freeze has frozen for good. */
   #groupRequests(due: readonly IncomingSlot[]): Iterable<readonly IncomingSlot[]> {
     const requests = new Map<string | number, IncomingSlot[]>();
     for (const incoming of due) {
       const { slot, freeze, transfer } = incoming;
-      const mayShare =
-        transfer === undefined &&
-        freeze.index > 0 &&
-        !this.#mayLose(freeze) &&
-        this.#replica.host.level.inUse >= EMPTY_SLOTS_LEVEL;
+      const mayShare = transfer === undefined && freeze.index > 0 && !this.#mayLose(freeze);
       const key = mayShare ? `${freeze.from}/${freeze.index}` : slot;
       if (requests.get(key)?.push(incoming) === undefined) requests.set(key, [incoming]);
     }

@@ -27,9 +27,9 @@
 import { ByteWriter, DecodeError } from '../../../base/encoding/bytes.js';
 import { decode, encode } from '../../../base/encoding/codec.js';
 import { invariant } from '../../../base/errors.js';
+import { getLevel } from '../../../base/levels.js';
 import { LIMITS } from '../../../base/limits.js';
 import { decodeSlots, findActiveMoves } from '../../../cluster/active-slots.js';
-import { KEPT_MOVES_LEVEL } from '../../../cluster/kept-moves.js';
 import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
@@ -98,7 +98,7 @@ interface Offer {
 
 /** Time after which a request, a proposal or a report is repeated. */
 const REPEAT_MS = 300;
-/** Ends a request for a freeze, and tells the source that this release responds to fences. */
+/** Ends a request for a freeze, and tells a source of Quoin 0.9 that this node responds to fences. */
 const SUPPORTS_FENCES = 1;
 /** Pause between two batches. It gives requests to all groups a moment in which every slot is where the map says. */
 const PAUSE_MS = 60;
@@ -130,8 +130,6 @@ export class SlotMigrator {
   /** The slots that members are fetching now. */
   #order: SlotFetchOrder | undefined;
   #offer: Offer | undefined;
-  /** The applied index when enough members first had all of the offered slots. */
-  #heldAtIndex: number | undefined;
   /** Since when requests have been waiting for this log to import slots. */
   #frozenSinceMs: number | undefined;
   /** When the source is asked to confirm the freeze of the offer. */
@@ -185,7 +183,8 @@ export class SlotMigrator {
   lead(nowMs: number): void {
     invariant(this.#replica.isReady, 'only a leader with a state continues migrations');
     const map = this.#host.map();
-    if (map === undefined) return;
+    // An earlier map would not make the source keep its copy. It is raised within moments (`services/levels/cluster-level.ts`).
+    if (map === undefined || getLevel(map) < this.#replica.host.level.release.lowestLevel) return;
     if (map !== this.#map) this.#follow(map, nowMs);
     if (this.#incoming.length + this.#unconfirmed.length > 0 && nowMs >= this.#nextStepMs)
       this.#step(map, nowMs);
@@ -207,7 +206,6 @@ export class SlotMigrator {
 
   #dropOffer(): void {
     this.#offer = undefined;
-    this.#heldAtIndex = undefined;
     this.#frozenSinceMs = undefined;
   }
 
@@ -379,13 +377,12 @@ export class SlotMigrator {
     const areReady =
       this.#areHeld(slots, this.#members) &&
       !slots.some(({ slot }) => incomingSlots.isOutdated(slot, freeze.term));
-    this.#heldAtIndex = areReady ? (this.#heldAtIndex ?? this.#replica.appliedIndex) : undefined;
     // A successor that has not heard of the migration sends no fence.
     if (isRevoked || this.#isOfReplacedPrimary(freeze)) {
       this.#busyUntilMs = nowMs + REPEAT_MS;
       this.#requestFreeze(freeze.from, slots);
-    } else if (this.#heldAtIndex !== undefined) {
-      if (!this.#doHoldersKeepUp(slots, this.#heldAtIndex) || !this.#propose(entry)) return;
+    } else if (areReady) {
+      if (!this.#propose(entry)) return;
       invariant(
         slots.every((moved) => this.#hasReported(this.#replica.host.self, moved, PROGRESS.all)),
         'a leader imports only slots that it has on disk',
@@ -404,19 +401,6 @@ export class SlotMigrator {
     }
   }
 
-  /**
-   * Returns whether enough of the members with these slots have the log up to this index. One that is far behind would need a
-   * snapshot, and lose its copy if the next leader lacked the slots. From level 3 on, and where operators appoint the leader,
-   * the source keeps its copy instead.
-   */
-  #doHoldersKeepUp(slots: readonly MigratingSlot[], index: number): boolean {
-    if (this.#witnesses.hasManualFailover || this.#replica.host.level.inUse >= KEPT_MOVES_LEVEL) return true;
-    return this.#areHeld(
-      slots,
-      this.#members.filter((node) => this.#replica.hasLogUpTo(node, index)),
-    );
-  }
-
   /** Returns whether enough of these members have all of these slots. */
   #areHeld(slots: readonly MigratingSlot[], among: readonly NodeId[], least: number = PROGRESS.all): boolean {
     const holders = among.filter((node) => this.#hasAll(node, slots, least));
@@ -432,7 +416,7 @@ export class SlotMigrator {
 
   /** An appointed primary goes on without late replicas as it does without absent ones. */
   get #mayImportAlone(): boolean {
-    return this.#witnesses.hasManualFailover && this.#replica.host.level.inUse >= KEPT_MOVES_LEVEL;
+    return this.#witnesses.hasManualFailover;
   }
 
   #isResponsive(node: NodeId): boolean {
@@ -443,8 +427,8 @@ export class SlotMigrator {
 
   /** Whether requests have waited too long for late members. These can fetch the slots later, since the source keeps its copy. */
   get #isOverdue(): boolean {
-    const { env, level, timing } = this.#replica.host;
-    if (this.#frozenSinceMs === undefined || level.inUse < KEPT_MOVES_LEVEL) return false;
+    const { env, timing } = this.#replica.host;
+    if (this.#frozenSinceMs === undefined) return false;
     const waitedMs = env.clock.monotonicMs() - this.#frozenSinceMs;
     return waitedMs >= FROZEN_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
   }
@@ -495,7 +479,7 @@ export class SlotMigrator {
     const { epochs } = this.#replica.host;
     if (this.#offer?.freeze.from === source && this.#offer.freeze.term < term) this.#offer.isRevoked = true;
     // A replaced primary may repeat its offer after this node has restarted.
-    if (epochs?.isEnabled === true && isLaterAppointment(term, epochs.findStored(source)?.epoch ?? 0)) return;
+    if (epochs !== undefined && isLaterAppointment(term, epochs.findStored(source)?.epoch ?? 0)) return;
     const proposed = new Map(this.#proposed.map(({ slot, move }) => [slot, move]));
     const imported = request.slots
       .flatMap(toSlots)

@@ -9,9 +9,8 @@
  * - it has no log, and *abstains* from elections until it has a state with all inherited entries. It counts for the majority;
  * - it takes an *early snapshot*, of the state before the import. It keeps what its log has of the later entries, and fetches the rest.
  *
- * Invariant: no election can undo an applied import, unless a member runs Quoin 0.8 or earlier, whose requests have no report.
+ * Invariant: no election can undo an applied import.
  */
-import { KEPT_MOVES_LEVEL } from '../../../cluster/kept-moves.js';
 import type { LogCore } from '../../../protocol/log-core.js';
 import { VoterSet } from '../../../protocol/raft/quorum.js';
 import type { MigrationMachine, TransferMachine } from '../../../store/machine/roles.js';
@@ -30,8 +29,6 @@ export class UnsettledImport {
   #inheritedIndex = 0;
   /** The last import that has had to wait. */
   #heldIndex = 0;
-  /** The entry before which a member has last requested the state without a report. */
-  #unreportedIndex = 0;
 
   constructor(primary: ImportingPrimary) {
     this.#primary = primary;
@@ -50,30 +47,24 @@ export class UnsettledImport {
   beginLeading(lastIndex: number): void {
     this.#inheritedIndex = lastIndex;
     this.#heldIndex = 0;
-    this.#unreportedIndex = 0;
     this.#reports.clear();
   }
 
   /** Records the request of a member with data. Returns whether it may get an early snapshot. */
   noteRequest(member: MemberId, report: RequesterReport | undefined): boolean {
-    if (report === undefined) this.#unreportedIndex = this.#nextIndex;
     if (report?.term !== this.#primary.core.status().term) return false;
     this.#reports.set(member, report);
     return !report.abstains;
   }
 
   /** Returns whether the next entry may be applied. It is an import that has an effect, and that the core has not settled. */
-  mayApply(machine: TransferMachine & MigrationMachine, level: number, isStateAwaited: boolean): boolean {
-    // An early snapshot needs a spool.
-    if (level < KEPT_MOVES_LEVEL) return isStateAwaited;
+  mayApply(machine: TransferMachine & MigrationMachine): boolean {
     const index = this.#nextIndex;
     const { arrivalSum } = machine.slotTable;
     const isAppliedElsewhere =
       machine.reflectedThrough(0) >= index ||
       [...this.#reports.values()].some((report) => report.arrivalSum > arrivalSum);
-    const mayApply =
-      isAppliedElsewhere ||
-      (index <= this.#inheritedIndex && (this.#isInheritedSafe || this.#unreportedIndex === index));
+    const mayApply = isAppliedElsewhere || (index <= this.#inheritedIndex && this.#isInheritedSafe);
     this.#heldIndex = mayApply ? 0 : index;
     return mayApply;
   }

@@ -3,7 +3,6 @@
  * it. Raft and Mencius have no such log, and skip every call through `ReplicaPolicy.revocable`.
  */
 
-import type { NodeLevel } from '../../../base/node-level.js';
 import type { KnownMap } from '../../../cluster/known-map.js';
 import type { Clock } from '../../../env/env.js';
 import type { ShardEpoch } from '../../../peers/hello.js';
@@ -93,7 +92,7 @@ export interface Discards {
 }
 
 export interface CopyingReplica {
-  readonly host: { readonly level: NodeLevel; readonly memberIds: MemberIds };
+  readonly host: { readonly memberIds: MemberIds };
   readonly machine: MigrationMachine;
   readonly appliedIndex: number;
   readonly leading: boolean;
@@ -103,8 +102,6 @@ export interface CopyingReplica {
 
 /** Tracks whether all members have the slots that the group has imported. */
 export interface ImportedCopies {
-  /** Whether the leader needs to know which slots the members have. */
-  readonly needsReports: boolean;
   /** An entry after this index may be replaced by an import. */
   readonly settledIndex: number;
   reported(node: NodeId, completeIndex: number): void;

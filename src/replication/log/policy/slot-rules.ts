@@ -10,8 +10,6 @@ interface VoterCounts {
 export interface SlotRules {
   /** Whether a leader that lacks slots hands over. Otherwise it continues to lead while they are copied. */
   readonly handsOverWhenIncomplete: boolean;
-  /** Whether a member applies an import only when it has the slots, even below level 3. */
-  readonly importWaitsForData: boolean;
   /** Returns how many members must hold a slot whose records are not in the log. */
   countNeededHolders(voters: VoterCounts): number;
 }
@@ -20,7 +18,6 @@ const majoritySize = (count: number): number => Math.floor(count / 2) + 1;
 
 const ELECTED: SlotRules = {
   handsOverWhenIncomplete: true,
-  importWaitsForData: false,
   // A majority of the members with data is needed. In a group that continues although one is away, the connected ones suffice.
   countNeededHolders: ({ all, withData, connected }) =>
     Math.max(majoritySize(all) - (all - withData), Math.min(majoritySize(withData), connected)),
@@ -29,7 +26,6 @@ const ELECTED: SlotRules = {
 /** An operator may appoint any member, so each one needs the slots. */
 const APPOINTED: SlotRules = {
   handsOverWhenIncomplete: false,
-  importWaitsForData: true,
   countNeededHolders: ({ connected }) => connected,
 };
 

@@ -11,9 +11,6 @@ import type { NodeId, PrimaryLog } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import type { CopyingReplica, ImportedCopies } from '../policy/revocable-log.js';
 
-/** Below this level members do not report their slots. */
-const REPORTS_LEVEL = 2;
-
 export class SlotCopies implements ImportedCopies {
   readonly #replica: CopyingReplica;
   readonly #log: PrimaryLog;
@@ -24,11 +21,6 @@ export class SlotCopies implements ImportedCopies {
   constructor(replica: CopyingReplica, log: PrimaryLog) {
     this.#replica = replica;
     this.#log = log;
-  }
-
-  get needsReports(): boolean {
-    const { host, machine } = this.#replica;
-    return machine.slotTable.hasImported && host.level.inUse >= REPORTS_LEVEL;
   }
 
   get settledIndex(): number {
@@ -44,7 +36,7 @@ export class SlotCopies implements ImportedCopies {
 
   /** Whether a member may lack imported slots. */
   get areIncomplete(): boolean {
-    if (!this.needsReports) return false;
+    if (!this.#replica.machine.slotTable.hasImported) return false;
     const { host, appliedIndex } = this.#replica;
     const importIndex = this.#importIndex ?? appliedIndex;
     return this.#replica

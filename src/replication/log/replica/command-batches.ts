@@ -5,11 +5,10 @@
  * - commands enter the log in the order in which they were collected. While a batch waits for capacity in the log, no later one is
  *   proposed;
  * - a batch has the group's time at its proposal. If the log had no capacity, it gets the time of the later attempt;
- * - from level 2 on, a script and all commands behind it wait in a queue (`script-queue.ts`). An entry with the effects of scripts
+ * - a script and all commands behind it wait in a queue (`script-queue.ts`). An entry with the effects of scripts
  *   keeps the time of its trial, and nothing else is proposed until it is applied;
  * - a command that still has to be measured waits in the same queue;
- * - at level 1 all replicas run the scripts of an entry without a pause, so together they take little longer than a single one may
- *   (`script-costs.ts`).
+ * - all replicas run the transactions of an entry without a pause, so their expected time is limited (`transaction-cost.ts`).
  */
 
 import { invariant } from '../../../base/errors.js';
@@ -26,14 +25,14 @@ import { encodeInteger } from '../../../keyspace/arguments.js';
 import type { Reply } from '../../../keyspace/reply.js';
 import type { LogCore, LogEntry } from '../../../protocol/log-core.js';
 import { BatchBuilder, rewriteTimestamp } from '../../../store/machine/batch.js';
-import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
+import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import type { WriteAheadLog } from '../../../wal/types.js';
 import type { Driver } from '../../driver.js';
 import type { SizeCheck, TrialCommand } from '../scripts/entry-trial.js';
-import { FULL_ENTRY_MS, ScriptCosts } from '../scripts/script-costs.js';
 import { type QueuedCost, ScriptQueue, type ScriptReplica } from '../scripts/script-queue.js';
 import type { PendingRequest, Rejection } from './pending.js';
 import type { LogTime } from './time/log-time.js';
+import { FULL_ENTRY_MS, TransactionCost } from './transaction-cost.js';
 import type { WriteHold } from './write-hold.js';
 import type { GroupDiskSpace } from './writes/group-disk-space.js';
 import type { LogBuckets } from './writes/log-buckets.js';
@@ -49,7 +48,7 @@ interface BufferedBatch {
   readonly maintenance: BatchMaintenance | undefined;
   /** Buckets that the commands change. */
   readonly bucketIds: ReadonlySet<number>;
-  readonly hasScripts: boolean;
+  readonly hasTransactions: boolean;
   /** The followers apply a long entry at the same time as the leader, so that clients wait for it only once. */
   readonly isLong: boolean;
   /** For an entry from a trial, the commands behind its guard. */
@@ -95,9 +94,9 @@ export class CommandBatches {
   #requests: (PendingRequest | undefined)[] = [];
   /** Buckets that the collected commands change. */
   #bucketIds = new Set<number>();
-  readonly #costs = new ScriptCosts();
+  readonly #transactionCost = new TransactionCost();
   /** Expected time for the collected scripts. */
-  #scriptsMs = 0;
+  #transactionsMs = 0;
   /** The stored data that the collected commands will hold in memory. */
   #heldBytes = 0;
   #isLong = false;
@@ -119,11 +118,6 @@ export class CommandBatches {
     this.#queue = new ScriptQueue(replica, parts.maintenance, parts.diskSpace);
   }
 
-  /** Returns whether the leader runs a command in a trial, and logs its effects. */
-  isEvaluated(definition: CommandDefinition, args: readonly Buffer[]): boolean {
-    return this.#parts.level.inUse >= EFFECTS_LEVEL && mayRunScript(definition, args);
-  }
-
   get #isQueueing(): boolean {
     return this.#isTrialOpen || !this.#queue.isEmpty;
   }
@@ -136,7 +130,7 @@ export class CommandBatches {
     cost?: QueuedCost,
   ): void {
     const { bucketId } = request;
-    if (this.#isQueueing || this.isEvaluated(definition, args)) {
+    if (this.#isQueueing || mayRunScript(definition, args)) {
       this.#queue.add({ bucketId, definition, args }, request, cost);
       return;
     }
@@ -149,7 +143,7 @@ export class CommandBatches {
     if (definition.isWrite) this.#bucketIds.add(bucketId);
     this.#heldBytes += cost?.heldBytes ?? 0;
     this.#isLong ||= (cost?.elementCount ?? args.length) >= LIMITS.longCommandElements;
-    this.#scriptsMs += this.#costs.expectedMs(request);
+    this.#transactionsMs += this.#transactionCost.expectedMs(request);
     this.#requests.push(request);
   }
 
@@ -172,7 +166,9 @@ export class CommandBatches {
   /** Whether the collected commands have to be proposed before more are added. */
   get isFull(): boolean {
     return (
-      this.#builder.isFull || this.#heldBytes >= LIMITS.maxEntryHeldBytes || this.#scriptsMs >= FULL_ENTRY_MS
+      this.#builder.isFull ||
+      this.#heldBytes >= LIMITS.maxEntryHeldBytes ||
+      this.#transactionsMs >= FULL_ENTRY_MS
     );
   }
 
@@ -209,16 +205,16 @@ export class CommandBatches {
     invariant(this.#requests.length === this.#builder.commandCount, 'each collected command has its request');
     const requests = this.#requests;
     const bucketIds = this.#bucketIds;
-    const hasScripts = this.#scriptsMs > 0;
+    const hasTransactions = this.#transactionsMs > 0;
     const isLong = this.#isLong;
     this.#requests = [];
     this.#bucketIds = new Set();
-    this.#scriptsMs = 0;
+    this.#transactionsMs = 0;
     this.#heldBytes = 0;
     this.#isLong = false;
     const payload = this.#builder.take(this.#parts.time.nextTimestamp(nowMs), this.#parts.level.inUse);
     this.#enterOrDelay(
-      { payload, requests, bucketIds, hasScripts, isLong, maintenance: this.#parts.maintenance.take() },
+      { payload, requests, bucketIds, hasTransactions, isLong, maintenance: this.#parts.maintenance.take() },
       nowMs,
     );
   }
@@ -268,7 +264,7 @@ export class CommandBatches {
       commands.some(
         ({ queued }) => (queued.elementCount ?? queued.args.length) >= LIMITS.longCommandElements,
       );
-    const batch = { payload, requests, bucketIds, hasScripts: false, isLong, maintenance, tried };
+    const batch = { payload, requests, bucketIds, hasTransactions: false, isLong, maintenance, tried };
     // A trial can take seconds.
     this.#enterOrDelay(batch, this.#replica.host.env.clock.monotonicMs());
   }
@@ -364,7 +360,12 @@ export class CommandBatches {
 
   /** Records that this entry is a cut. */
   addCut(index: number, term: number, cut: (isDone: boolean) => void): void {
-    const nothing = { requests: [], maintenance: undefined, bucketIds: new Set<number>(), hasScripts: false };
+    const nothing = {
+      requests: [],
+      maintenance: undefined,
+      bucketIds: new Set<number>(),
+      hasTransactions: false,
+    };
     this.#proposed.push({ ...nothing, isLong: false, index, term, cut });
   }
 
@@ -379,13 +380,13 @@ export class CommandBatches {
    * logged and that only this node has.
    */
   applied(
-    { hasScripts, requests, maintenance, tried }: ProposedBatch,
+    { hasTransactions, requests, maintenance, tried }: ProposedBatch,
     replies: Reply[],
     tookMs: number,
   ): void {
     if (maintenance !== undefined) this.#parts.maintenance.settle(maintenance);
     invariant(this.#proposed[0]?.requests === requests, 'batches are applied in the order of their proposal');
-    if (hasScripts) this.#costs.note(requests, tookMs);
+    if (hasTransactions) this.#transactionCost.note(requests, tookMs);
     if (tried !== undefined) this.#closeTrial(tried, replies);
     this.#proposed.shift();
   }
@@ -416,7 +417,7 @@ export class CommandBatches {
     this.#proposed = [];
     this.#requests = [];
     this.#bucketIds = new Set();
-    this.#scriptsMs = 0;
+    this.#transactionsMs = 0;
     this.#heldBytes = 0;
     this.#isLong = false;
     if (this.#builder.commandCount > 0) this.#builder.take(0);

@@ -63,8 +63,7 @@ export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLo
     mayForget,
     hasManualFailover,
     awaitsReplicas: start.awaitsReplicas ?? false,
-    findLatestEpoch: () =>
-      host.epochs?.isEnabled === true ? (host.epochs.find(group)?.epoch ?? 0) : undefined,
+    findLatestEpoch: () => host.epochs && (host.epochs.find(group)?.epoch ?? 0),
     recoveryTimeoutMs: mayForget && mayLackWrites && !isNewcomer ? LIMITS.powerLossTimeoutMs : undefined,
     random: () => env.random.float(),
     nowMs: env.clock.monotonicMs(),

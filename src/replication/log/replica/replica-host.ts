@@ -35,7 +35,6 @@ export interface ReplicaHost {
   readonly diskSpace: DiskSpaceStatus;
   /** Absent where replicas run without a whole node. */
   readonly epochs?: {
-    readonly isEnabled: boolean;
     find(group: number): ShardEpoch | undefined;
     findStored(group: number): ShardEpoch | undefined;
   };

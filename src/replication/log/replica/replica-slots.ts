@@ -76,7 +76,7 @@ export class ReplicaSlots {
     this.copies = replica.policy.revocable?.createImportedCopies(replica);
     this.#migrator = new SlotMigrator(view, this.#witnesses, unsent);
     this.#importer = new SlotImporter(view);
-    this.importWait = new ImportWait(view, this.#importer, replica.policy.slotRules.importWaitsForData);
+    this.importWait = new ImportWait(view, this.#importer);
     this.#server = new SlotServer(view);
     this.fetcher = new SlotFetcher(view, erased);
     this.comparison = new SlotComparison(view, this.fetcher);
@@ -163,8 +163,8 @@ export class ReplicaSlots {
   /** If the group lost an applied import, this node would drop its copy of the slots, which the source group shares. */
   #isFinal(importIndex: number): boolean {
     if (this.#witnesses.survivesElections(importIndex)) return true;
-    const { leading, unsettledImport, host, isStateAwaited } = this.#replica;
-    return leading && unsettledImport.mayApply(this.#machine, host.level.inUse, isStateAwaited);
+    const { leading, unsettledImport } = this.#replica;
+    return leading && unsettledImport.mayApply(this.#machine);
   }
 
   /** Called before any entry is applied. */

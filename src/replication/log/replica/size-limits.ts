@@ -5,7 +5,6 @@
 
 import { LIMITS } from '../../../base/limits.js';
 import { MEMORY_GUARD } from '../../../base/memory/guard.js';
-import type { NodeLevel } from '../../../base/node-level.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import { checkWriteBytes } from '../../../keyspace/reply-admission.js';
 import type { WriteMachine } from '../../../store/machine/roles.js';
@@ -17,13 +16,11 @@ import {
 import type { KeyChanges } from '../../../types/collections/value-sizes.js';
 import type { PendingRequest } from './pending.js';
 
-const LIMITS_LEVEL = 2;
 /** A request with this many elements is measured only once, when all before it are applied. */
 const LONG_ELEMENTS = 10_000;
 
 interface MeasuredReplica {
   readonly machine: Pick<WriteMachine, 'beginEstimate' | 'hasOutcome'>;
-  readonly host: { readonly level: Pick<NodeLevel, 'inUse'> };
 }
 
 function tooManyElements(elementCount: number, limit: number = LIMITS.maxCommandElements): ErrorReply {
@@ -54,8 +51,8 @@ export class RequestSizeLimits {
 
   /** Returns the error if a read outside the log is too large. */
   checkRead({ bucketId, definition, args }: PendingRequest): ErrorReply | undefined {
-    const { machine, host } = this.#replica;
-    if (!needsEstimate(definition) || host.level.inUse < LIMITS_LEVEL) return undefined;
+    const { machine } = this.#replica;
+    if (!needsEstimate(definition)) return undefined;
     const elementCount = machine.beginEstimate().countCommand(bucketId, definition, args);
     return elementCount > LIMITS.maxCommandElements ? tooManyElements(elementCount) : undefined;
   }
@@ -65,7 +62,6 @@ export class RequestSizeLimits {
     const { definition, args } = request;
     if (!needsEstimate(definition) && definition.estimateBytes === undefined && args.length < LONG_ELEMENTS)
       return undefined;
-    if (this.#replica.host.level.inUse < LIMITS_LEVEL) return undefined;
     return this.#check(request, { pending, longElements: LONG_ELEMENTS });
   }
 

@@ -1,16 +1,14 @@
 /**
- * Tells the other members of a group how far this node's state is. From level 5 on, leaders choose their successors by it
- * (`../leadership/member-lag.ts`). Below that, two kinds of groups need it: those with log replicas
- * (`kept-log.ts`), and those whose elected primary has imported slots (`../primary/slot-copies.ts`).
+ * Tells the other members of a group how far this node's state is. Leaders choose their successors by it
+ * (`../leadership/member-lag.ts`). Groups with log replicas need it too (`kept-log.ts`), and so do those whose elected primary has
+ * imported slots (`../primary/slot-copies.ts`).
  */
 import { type Codec, encode, fromLevel, record, varint } from '../../../base/encoding/codec.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { LogStatus } from '../../../protocol/log-core.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { MemberId } from '../leadership/member-ids.js';
-import { APPLIED_INDEX_LEVEL, STATE_REPORT_MS } from '../leadership/member-lag.js';
-import type { ImportedCopies } from '../policy/revocable-log.js';
-import { hasLogReplica } from './kept-log.js';
+import { STATE_REPORT_MS } from '../leadership/member-lag.js';
 
 interface StateReport {
   /** The state reflects the log durably up to this index. 0 means that the node has no state. */
@@ -38,7 +36,6 @@ interface StateHolder {
   readonly appliedIndex: number;
   readonly slots: {
     readonly completeIndex: number;
-    readonly copies: Pick<ImportedCopies, 'needsReports'> | undefined;
   };
   status(): LogStatus;
 }
@@ -61,12 +58,6 @@ export class StateReports {
     const { peers, memberIds, level, starvation } = this.#host;
     const { logNumber, stateMissing, slots } = replica;
     const { configuration } = replica.status();
-    if (
-      level.inUse < APPLIED_INDEX_LEVEL &&
-      !hasLogReplica(configuration, memberIds) &&
-      slots.copies?.needsReports !== true
-    )
-      return;
     const report = {
       durableIndex: stateMissing ? 0 : replica.checkpointIndex,
       completeIndex: slots.completeIndex,

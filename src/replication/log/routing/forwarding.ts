@@ -55,7 +55,6 @@ const STATUS_BY_REJECTION: Readonly<Record<Rejection, number>> = {
 const STATUS_WAITS = 9;
 /** The status of a read's reply that begins with its position. @level 4 */
 const STATUS_READ = 10;
-export const READ_POSITION_LEVEL = 4;
 const REJECTION_BY_STATUS: readonly (Rejection | undefined)[] = [
   undefined,
   'not-leader',
@@ -293,7 +292,7 @@ export class RemoteRequest implements PendingRequest {
   #writeHeader(writer: ByteWriter, status: number, position?: ReadPosition): void {
     writer.u32(toBootTag(this.#boot));
     writer.varint(this.#sequence);
-    if (position === undefined || this.#peers.level < READ_POSITION_LEVEL) {
+    if (position === undefined) {
       writer.u8(status);
       return;
     }

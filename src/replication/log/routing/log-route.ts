@@ -12,12 +12,10 @@
  */
 
 import { invariant } from '../../../base/errors.js';
-import { LIMITS } from '../../../base/limits.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import { mayUseReserve } from '../../../commands/internal/scripts/implicit-read.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
 import { admitReply } from '../../../keyspace/reply-admission.js';
-import { isLongerThan } from '../../../keyspace/reply-parts.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { SLOT_MOVED } from '../../../store/machine/roles.js';
 import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
@@ -26,7 +24,6 @@ import { type Completion, type Request, UNANSWERED } from '../../request.js';
 import type { LocalGroups } from '../local-groups.js';
 import { toGroupId } from '../log-protocol.js';
 import type { Rejection } from '../replica/pending.js';
-import { READ_POSITION_LEVEL } from './forwarding.js';
 import { Predecessors } from './predecessors.js';
 import type { ReplicaReads } from './replica-reads.js';
 import { RequestSender } from './request-sender.js';
@@ -67,7 +64,6 @@ export class LogRoute {
   readonly #sender: RequestSender;
   #leader: NodeId | undefined;
   #term = 0;
-  #inferredIndex = 0;
   readonly #predecessors = new Predecessors();
   /** Whether some request in the window is not sent. All later ones wait behind it. */
   #waiting = false;
@@ -236,26 +232,10 @@ export class LogRoute {
     if (rejection === undefined)
       routed.respond(
         admitReply(reply, routed.definition.isWrite, mayUseReserve(routed.definition, routed.args)),
-        position ?? this.#inferPosition(from, routed, reply),
+        position,
       );
     // A former leader rejects requests that may already be on their way to the next one.
     else if (routed.sentTo === from || !routed.isLarge) routed.refuse(rejection);
-  }
-
-  /**
-   * Below level 4 a reply has no position. One link delivers short replies in the order in which the leader has read, so their
-   * arrival stands in for it. The negative term keeps such positions apart from real ones.
-   */
-  #inferPosition(from: NodeId, routed: RoutedRequest, reply: Reply): ReadPosition | undefined {
-    if (routed.definition.isWrite || this.#host.level.inUse >= READ_POSITION_LEVEL) return undefined;
-    if (from !== this.#leader || routed.isRepeat || isLongerThan(reply, LIMITS.maxFrameBytes / 2))
-      return undefined;
-    return {
-      logNumber: this.#logNumber,
-      term: -this.#deadlines.transfers,
-      index: ++this.#inferredIndex,
-      offset: 0,
-    };
   }
 
   /** Called when the leader has the request, but the reply waits for this number of bytes to be written or sent. */

@@ -1,6 +1,6 @@
 /**
  * Keeps a client's pipelined requests to one slot in order when the leader does not get or take one of them. A relay may drop its
- * frame, its slot may be repaired just after it was rejected, or its rejection may be lost. So from level 3 on a forwarded request
+ * frame, its slot may be repaired just after it was rejected, or its rejection may be lost. So a forwarded request
  * names its *predecessor*: the open request of the same client and slot before it.
  *
  * Invariants:

@@ -3,17 +3,12 @@ import { PartsWriter } from '../../../base/encoding/parts-writer.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { isBounded } from '../../../store/expiry/retention.js';
-import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
+import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import type { LocalGroups } from '../local-groups.js';
 import { toGroupId } from '../log-protocol.js';
 import { encodeForwardedRequest, type ForwardedRequest } from './forwarding.js';
 import type { RequestWindow } from './request-window.js';
 import type { RoutedRequest } from './routed-request.js';
-
-/** From this level on, a forwarded request names its predecessor. */
-const PREDECESSOR_LEVEL = 3;
-/** From this level on, a forwarded read has the term of this node's replica. */
-const FOLLOWED_TERM_LEVEL = 3;
 
 export class RequestSender {
   /** Whether this node's replica proposes requests even while another member leads. */
@@ -87,8 +82,7 @@ export class RequestSender {
    */
   #chooseProposer(routed: RoutedRequest, nowMs: number): boolean {
     const replica = this.#groups.member(this.#group);
-    if (this.#host.level.inUse >= EFFECTS_LEVEL && mayRunScript(routed.definition, routed.args))
-      replica?.noteScript(nowMs);
+    if (mayRunScript(routed.definition, routed.args)) replica?.noteScript(nowMs);
     const isViaLeader = replica?.hasRecentScripts(nowMs) === true;
     if (isViaLeader === this.#isViaLeader) return true;
     for (const earlier of this.#window) {
@@ -101,12 +95,9 @@ export class RequestSender {
 
   /** Returns false if there is no link to the leader right now, or if the link's queue is full. */
   #forward(routed: RoutedRequest, leader: NodeId): boolean {
-    const { peers, level } = this.#host;
+    const { peers } = this.#host;
     const { request } = routed;
-    const predecessor =
-      routed.predecessor === 0 || level.inUse < PREDECESSOR_LEVEL
-        ? undefined
-        : this.#window.skipFinishedPredecessors(routed);
+    const predecessor = routed.predecessor === 0 ? undefined : this.#window.skipFinishedPredecessors(routed);
     // The leader must not wait for the retry of a request that has followed its slot, but its group must remember the outcome.
     const { retiredBelow } = this.#window;
     const isSessionImplied = routed.requestId === routed && retiredBelow === routed.acknowledgedBelow;
@@ -118,10 +109,9 @@ export class RequestSender {
       session: isSessionImplied ? undefined : routed.requestId,
       slotsTag: request.slotsTag,
       predecessor: predecessor?.sentTo === leader ? predecessor.sequence : 0,
-      followedTerm:
-        routed.throughLog || level.inUse < FOLLOWED_TERM_LEVEL
-          ? undefined
-          : this.#groups.member(this.#group)?.reads.getFollowedTerm(leader),
+      followedTerm: routed.throughLog
+        ? undefined
+        : this.#groups.member(this.#group)?.reads.getFollowedTerm(leader),
       bucketId: routed.bucketId,
       definition: routed.definition,
       args: routed.args,

@@ -1,5 +1,5 @@
 /**
- * The queue for a script, and all commands after it, that wait to enter the log. From level 2 on the leader runs each script
+ * The queue for a script, and all commands after it, that wait to enter the log. The leader runs each script
  * once, on the state as of the end of its log, and the entry carries the effects (`docs/internals/decisions/replication/scripts-run-once.md`).
  *
  * A command whose size is known only when all before it are applied waits here too (`replica/size-limits.ts`).

@@ -7,6 +7,7 @@
  * of this node does not contain it.
  */
 
+import { sharesDoubts } from '../../../base/legacy/entry-rules.js';
 import { decodeNoteLoss, LOST_NOTES_NOTE } from '../../../engine/repair/note-loss.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import { PeerRequests } from '../../../peers/peer-requests.js';
@@ -140,15 +141,16 @@ export class RecordRepair implements DamageStatistics {
   }
 
   /**
-   * A replica that withholds slots gets no further voter. If it starts with one, an earlier version has run here meanwhile and ignored the
-   * doubts. The other voters have none, so their state counts.
+   * Below level 5 only a sole replica had doubts. If it has further voters, a version that ignores doubts has added them. They have
+   * none, so their state counts.
    */
   #checkDoubts(): void {
     if (this.#areDoubtsChecked) return;
     this.#areDoubtsChecked = true;
-    if (!this.#replica.machine.transfers.hasWithheldSlots) return;
-    if (this.#replica.votersWithData.length > 1) this.#copies.replaceDoubts();
-    else this.#replica.host.divergence.slotsWithheld(this.#replica.group);
+    const { host, machine, votersWithData } = this.#replica;
+    // The state may have come in a snapshot since the start.
+    if (sharesDoubts(host.level.stored) || sharesDoubts(machine.level)) return;
+    if (votersWithData.length > 1) this.#copies.replaceDoubts();
   }
 
   #beginReplay(): number {

@@ -258,7 +258,6 @@ export class SlotSender {
       writer.u8(CONTENT.left);
       return true;
     }
-    if (machine.transfers.isWithheld(slot)) return false;
     if (machine.missingSlots.has(slot)) {
       if (!this.#request.wantsSalvage) return false;
       this.#writeSalvage(writer, slot);

@@ -84,8 +84,7 @@ export class SnapshotDownload {
     const mayDiverge = target.revocable !== undefined;
     const { from, snapshot, keepsState } = options;
     if (!keepsState) options.replaceState(snapshot.metadata);
-    if (keepsState || (mayDiverge && host.spools.isEnabled))
-      this.#spool = host.spools.create(target.logNumber);
+    if (keepsState || mayDiverge) this.#spool = host.spools.create(target.logNumber);
     const held = machine.transfers.listSnapshotSlots(snapshot.metadata);
     const wanted = held.map(({ slot, arrival }): WantedSlot => {
       return { slot, move: arrival, fingerprint: this.#getFingerprint(slot), sections: [] };

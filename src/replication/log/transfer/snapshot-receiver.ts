@@ -7,7 +7,7 @@
  * 3. the member installs what it has spooled (`spool-replay.ts`).
  *
  * Invariants:
- * - from level 3 on, a whole state with keys is given up only by the decision. Until then any failure resumes it;
+ * - a whole state with keys is given up only by the decision. Until then any failure resumes it;
  * - a decided snapshot is never cancelled, and no other one begins before it is installed;
  * - messages of an older term or of another snapshot have no effect;
  * - a snapshot that is not newer than the state is rejected, unless that state has diverged from the leader's;
@@ -78,13 +78,9 @@ export class SnapshotReceiver {
   }
 
   /** Whether a snapshot would leave the current state in place until it is decided. */
-  get #keepsState(): boolean {
+  get keepsState(): boolean {
     const { checkpoint, snapshot } = this.#options.state.rules;
-    return (
-      checkpoint === 'whole' &&
-      snapshot !== 'decided' &&
-      this.#options.findTarget()?.host.spools.isEnabled === true
-    );
+    return checkpoint === 'whole' && snapshot !== 'decided' && this.#options.findTarget() !== undefined;
   }
 
   /** Whether the suspended state must apply the rest of its log, before it is set aside. */
@@ -127,7 +123,7 @@ export class SnapshotReceiver {
   followContradiction(): void {
     const { policy, state } = this.#options;
     if (!policy.losses.isContradicted || state.isDropping || state.spool !== undefined) return;
-    if (this.#keepsState && policy.mayDiverge) state.diverge();
+    if (this.keepsState && policy.mayDiverge) state.diverge();
     else state.drop();
   }
 
@@ -205,7 +201,7 @@ export class SnapshotReceiver {
     state.cancelSnapshot();
     this.#begunAtMs = nowMs;
     this.#senderSeenMs = nowMs;
-    const keepsState = this.#keepsState;
+    const keepsState = this.keepsState;
     const incoming: IncomingSnapshot = { from, snapshot };
     this.#installed = undefined;
     if (keepsState) state.beginSpooling(incoming);

@@ -4,21 +4,17 @@
  * Invariant: a spool outlives a restart only if the checkpoint note of its log names it.
  */
 import type { Logger } from '../../../base/logger.js';
-import type { NodeLevel } from '../../../base/node-level.js';
 import type { EngineHost } from '../../../engine/engine-host.js';
 import type { Env } from '../../../env/env.js';
 import { type DiskSpaceStatus, LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import { decodeGroupNote, groupNoteName } from '../../group-note.js';
 import { Spool } from './spool.js';
 
-/** Releases without this level can neither read a note that names a spool, nor remove its file. */
-const SPOOL_LEVEL = 3;
 const SPOOL_NAME = /^(\d+)-[\da-f]+$/;
 
 export interface SpoolDirectoryOptions {
   readonly env: Pick<Env, 'disk' | 'random'>;
   readonly logger: Logger;
-  readonly level: Pick<NodeLevel, 'inUse'>;
   readonly engines: Pick<EngineHost, 'note'>;
   readonly diskSpace: Pick<DiskSpaceStatus, 'hasSpaceFor'>;
   readonly directory: string;
@@ -38,10 +34,6 @@ export class SpoolDirectory {
       if (note === undefined || decodeGroupNote(logNumber, note).spool?.name !== name)
         env.disk.remove(`${directory}/${name}`);
     }
-  }
-
-  get isEnabled(): boolean {
-    return this.#options.level.inUse >= SPOOL_LEVEL;
   }
 
   create(logNumber: number): Spool {

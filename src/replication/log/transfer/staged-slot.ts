@@ -2,8 +2,7 @@
  * Collects the parts of a slot that is being repaired. The transfer may break off, and the damaged content here may then be all
  * that is left of the slot in the group.
  *
- * Invariant: no part is installed before the last one has arrived. Parts beyond `LIMITS.maxBufferedSlotBytes` wait in a spool;
- * below level 3, which has no spools, they are installed at once.
+ * Invariant: no part is installed before the last one has arrived. Parts beyond `LIMITS.maxBufferedSlotBytes` wait in a spool.
  */
 import { LIMITS } from '../../../base/limits.js';
 import type { Spool } from './spool.js';
@@ -40,15 +39,12 @@ export class StagedSlot {
   }
 
   add(part: Buffer): void {
-    const { spools, logNumber, install } = this.#options;
-    const wasBuffered = this.#sizeBytes <= LIMITS.maxBufferedSlotBytes;
+    const { spools, logNumber } = this.#options;
     this.#parts.push(part);
     this.#sizeBytes += part.length;
     if (this.#sizeBytes <= LIMITS.maxBufferedSlotBytes) return;
-    if (wasBuffered && spools.isEnabled) this.#spool = spools.create(logNumber);
-    for (const each of this.#parts.splice(0))
-      if (this.#spool === undefined) install(each);
-      else this.#spool.append(each);
+    this.#spool ??= spools.create(logNumber);
+    for (const each of this.#parts.splice(0)) this.#spool.append(each);
   }
 
   /** Installs the parts for one loop iteration, once the last has been added. */

@@ -8,9 +8,6 @@ import { parseTransaction } from '../../../commands/internal/transaction.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import { decodeChunkedCall } from '../../../types/large-strings/chunked-call.js';
 
-/** From this level on the leader runs a script once, and the log carries its effects. */
-export const EFFECTS_LEVEL = 2;
-
 function isEval(commandId: number): boolean {
   return commandId === quoinEval.id || commandId === quoinEvalRo.id;
 }

@@ -1,7 +1,6 @@
 /** Which replica gets an attempt of a request, in which order, and what the attempt carries. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../../sim/limits.js';
-import { LIMITS } from '../../../../src/base/limits.js';
 import { computeSlot } from '../../../../src/base/slots.js';
 import { quoinDeny } from '../../../../src/commands/internal/buckets/quoin-deny.js';
 import { OK, type Reply } from '../../../../src/keyspace/reply.js';
@@ -23,33 +22,25 @@ describe('a forwarded request', () => {
     expect([routes.wakeUps, routes.groups.requestsForwarded]).toEqual([1, 1]);
   });
 
-  test.each([
-    [2, undefined],
-    [3, 9],
-  ])('at level %i names the term %s of its follower, if it is a read outside the log', (level, term) => {
+  test('names the term of its follower, if it is a read outside the log', () => {
     const routes = new ScriptedRoutes();
     routes.hasReplica = true;
-    routes.level.inUse = level;
     routes.submit('get a');
     routes.submit('get a', { ordered: true });
     expect(routes.takeAttempts()).toMatchObject([
-      { throughLog: false, followedTerm: term },
+      { throughLog: false, followedTerm: 9 },
       { throughLog: true, followedTerm: undefined },
     ]);
   });
 
-  test.each([
-    [2, undefined, undefined],
-    [3, 1, 4],
-  ])('at level %i follows the request %s of its client and slot in the log', (level, first, second) => {
+  test('follows the previous request of its client and slot in the log', () => {
     const routes = new ScriptedRoutes();
-    routes.level.inUse = level;
     const client = {};
     for (const line of ['set a 1', 'set b 1', 'get a', 'set a 2']) routes.submit(line, { client });
     routes.submit('get a', { client, ordered: true });
     routes.submit('set a 3', { client: {} });
     const predecessors = routes.takeAttempts().map(({ predecessor }) => predecessor);
-    expect(predecessors).toEqual([undefined, undefined, undefined, first, second, undefined]);
+    expect(predecessors).toEqual([undefined, undefined, undefined, 1, 4, undefined]);
   });
 
   test('does not name a predecessor that is answered, which a new leader would never receive', () => {
@@ -103,45 +94,13 @@ describe('a forwarded request', () => {
   });
 });
 
-describe('the reply to a forwarded read', () => {
-  function read(level: number, deliver: (routes: ScriptedRoutes) => void, line = 'get a') {
-    const routes = new ScriptedRoutes();
-    routes.level.inUse = level;
-    const reads = [createRequest(line), createRequest(line)];
-    for (const { request } of reads) routes.route.submit(request);
-    deliver(routes);
-    return reads.map(({ positions }) => positions[0]);
-  }
-  const replyFrom =
-    (node: string, reply: Reply = null) =>
-    ({ route }: ScriptedRoutes): void => {
-      for (const sequence of [2, 1]) route.replied(node, sequence, undefined, reply);
-    };
-
-  test('keeps the position that the leader has sent', () => {
-    const position = { logNumber: 1, term: 2, index: 3, offset: 4 };
-    expect(read(4, ({ route }) => route.replied('n2', 1, undefined, null, position))[0]).toEqual(position);
-  });
-
-  test('is ordered by its arrival below level 4', () => {
-    expect(read(3, replyFrom('n2')).map((position) => position?.index)).toEqual([2, 1]);
-  });
-
-  test.each<[string, number, (routes: ScriptedRoutes) => void]>([
-    ['from level 4 on', 4, replyFrom('n2')],
-    ['if it comes from a former leader', 3, replyFrom('n3')],
-    ['if it is long', 3, replyFrom('n2', Buffer.alloc(LIMITS.maxFrameBytes))],
-    [
-      'if it may belong to an earlier attempt',
-      3,
-      (routes) => {
-        routes.route.peerReset('n2');
-        replyFrom('n2')(routes);
-      },
-    ],
-  ])('is not ordered by its arrival %s', (_, level, deliver) => {
-    expect(read(level, deliver)).toEqual([undefined, undefined]);
-  });
+test('the reply to a forwarded read keeps the position that the leader has sent', () => {
+  const { route } = new ScriptedRoutes();
+  const { request, positions } = createRequest('get a');
+  const position = { logNumber: 1, term: 2, index: 3, offset: 4 };
+  route.submit(request);
+  route.replied('n2', 1, undefined, null, position);
+  expect(positions).toEqual([position]);
 });
 
 describe('the replica of this node', () => {

@@ -2,7 +2,6 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../sim/env/random.js';
 import { changeLimits } from '../../../../sim/limits.js';
 import { decode, encode } from '../../../../src/base/encoding/codec.js';
-import { SLOT_COUNT } from '../../../../src/base/slots.js';
 import { MESSAGE } from '../../../../src/peers/frame.js';
 import { decodeSlotChunk } from '../../../../src/replication/log/transfer/slot-transfer-codec.js';
 import { SNAPSHOT_MESSAGE } from '../../../../src/replication/log/transfer/snapshot-codec.js';
@@ -47,10 +46,6 @@ function laggard(world: ReplicaWorld, writes = 60): Member {
   return follower;
 }
 
-/** The bytes that a snapshot spends on slots that are equal or empty. */
-const SLOTS_BYTES = SLOT_COUNT * 18;
-const VALUE_BYTES = 10_000;
-
 describe('a follower that needs a snapshot', () => {
   test('gets the whole state slot by slot, and then follows the log', () => {
     const world = new ReplicaWorld({ seed: 'whole' });
@@ -65,30 +60,6 @@ describe('a follower that needs a snapshot', () => {
     world.run('SET', 'after', 'y');
     world.agree();
     expect(world.failures).toEqual([]);
-  });
-
-  test('at level 2 gets only differing slots, and keeps its progress across an interruption', () => {
-    const world = new ReplicaWorld({ seed: 'differing', level: 2 });
-    const value = 'v'.repeat(VALUE_BYTES);
-    for (let i = 0; i < 60; i++) world.run('SET', `old-${i}`, value);
-    const follower = laggard(world, 40);
-    let sentBytes = 0;
-    world.seen = (message) => {
-      if (isChunk(message)) sentBytes += message.body.length;
-    };
-    for (let i = 0; i < 30; i++) world.run('SET', `new-${i}`, value);
-    follower.start();
-    world.until('half of it has come', () => sentBytes > (SLOTS_BYTES + 30 * VALUE_BYTES) / 2);
-    expect(follower.replica.stateMissing).toBe(true);
-    const { commits } = follower;
-    world.filter = (message) => !isChunk(message);
-    world.until('that is durable', () => follower.commits > commits + 1);
-    follower.crash();
-    world.filter = () => true;
-    sentBytes = 0;
-    follower.start();
-    world.agree();
-    expect(sentBytes).toBeLessThan(SLOTS_BYTES + 20 * VALUE_BYTES);
   });
 
   test('gets a slot larger than a frame in chunks, while its keys are written', () => {
@@ -266,25 +237,6 @@ describe('a follower that needs a snapshot', () => {
     world.filter = () => true;
     world.until('it has the state', () => !follower.replica.stateMissing);
     sender.start();
-    world.agree();
-  });
-
-  test('at level 2 serves no read after a crash mid-snapshot, and gets the snapshot again', () => {
-    const world = new ReplicaWorld({ seed: 'half-way', level: 2, checkpointIntervalMs: 100 });
-    const follower = laggard(world);
-    let chunks = 0;
-    world.filter = (message) => !isChunk(message) || ++chunks < 4;
-    follower.start();
-    world.until('the state is on its way', () => follower.replica.stateMissing);
-    world.pass(500);
-    follower.crash();
-    follower.start();
-    expect(follower.replica.stateMissing).toBe(true);
-    const read = world.request(['GET', 'before']);
-    follower.replica.reads.readStale(read);
-    follower.replica.reads.enqueueFollowerRead(read);
-    expect(read.outcomes).toEqual([{ refused: 'not-leader' }, { refused: 'not-leader' }]);
-    world.filter = () => true;
     world.agree();
   });
 

@@ -38,12 +38,11 @@ export const quoinCommit: ConnectionCommand = {
     if (bucket instanceof ErrorReply) return bucket;
     if (!getReplication(bucket).linearizable) return null;
     if (callArgs[1]!.length > LIMITS.maxPipelinedValueBytes) return TOO_LARGE;
-    const { access, limits, node } = server;
+    const { access, limits } = server;
     const caller = { account: client.account, from: client.link.remoteAddress, staysLoggedIn: true };
     const { definition, args } = parseClientCommit(callArgs[1]!, {
       bucket,
       limits,
-      level: node.status.level.inUse,
       fencingToken: options.fencingToken,
       needsLog: allowsStaleReads(client),
       login: { access, caller },

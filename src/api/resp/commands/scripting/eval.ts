@@ -126,7 +126,7 @@ function evalLike(name: string, since: string, summary: string): ConnectionComma
     run(client, args, server) {
       const rejection = checkKeys(client, server.table.byName(nameBytes)!, args, server);
       if (rejection !== undefined) return rejection;
-      const prefersRead = !isReading && maySendAsRead(client, args, server);
+      const prefersRead = !isReading && maySendAsRead(client, args);
       const call = toStore(client, args, undefined, server, { isHash, isReading, prefersRead });
       if (call instanceof ErrorReply) return call;
       if (call.definition.isWrite) client.lastWrittenKey = call.args[0];

@@ -101,7 +101,7 @@ function execute(client: ClientSession, _args: readonly Buffer[], server: Server
   if (plan.preceding.length > 0) return submitLater(client, { definition, args: encoded }, plan);
   const onlyReads = watched.length === 0 && transaction.queued.every((call) => isPlainRead(call, client));
   const readArgs = onlyReads ? toReadArguments(plan, encoded) : undefined;
-  if (readArgs !== undefined && maySendAsRead(client, readArgs, server))
+  if (readArgs !== undefined && maySendAsRead(client, readArgs))
     client.link.submit(client.lastCommand, quoinExecRo, readArgs, plan);
   else client.link.submit(client.lastCommand, definition, encoded, plan);
   if (flushes(plan)) client.tracking?.invalidate(undefined);

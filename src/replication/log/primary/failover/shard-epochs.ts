@@ -3,14 +3,11 @@
  * store is thereby a witness for every shard. Hellos carry the epochs, and a restarted node waits for the hellos of all reachable
  * nodes (`node/directory/rollback-check.ts`). So a replaced primary learns of its successor before it resumes.
  *
- * Invariants:
- * - a shard's epoch never goes back. A shard that is removed and added again is another shard, whose epochs begin at 0;
- * - nothing is stored or sent below `TAKEOVER_LEVEL`.
+ * Invariant: a shard's epoch never goes back. A shard that is removed and added again is another shard, whose epochs begin at 0.
  */
 import { sealJson, unsealJson } from '../../../../base/encoding/sealed-json.js';
 import { QuoinError } from '../../../../base/errors.js';
 import type { Logger } from '../../../../base/logger.js';
-import type { NodeLevel } from '../../../../base/node-level.js';
 import type { KnownMap } from '../../../../cluster/known-map.js';
 import { getShardCounts } from '../../../../cluster/map.js';
 import type { Disk } from '../../../../env/env.js';
@@ -18,7 +15,6 @@ import { StateFile } from '../../../../env/state-file.js';
 import { isShardEpochList, type ShardEpoch } from '../../../../peers/hello.js';
 import { isLaterAppointment } from '../../../../protocol/primary/appointment.js';
 
-const TAKEOVER_LEVEL = 5;
 const REMEMBERED_RESTARTS = 16;
 
 export interface ShardEpochsOptions {
@@ -26,7 +22,6 @@ export interface ShardEpochsOptions {
   readonly directory: string;
   readonly logger: Logger;
   readonly known: Pick<KnownMap, 'current'>;
-  readonly level: Pick<NodeLevel, 'inUse'>;
   readonly onRaised: (epoch: ShardEpoch) => void;
   readonly onFailure: (error: Error) => void;
 }
@@ -82,10 +77,6 @@ export class ShardEpochs {
     return [];
   }
 
-  get isEnabled(): boolean {
-    return this.#options.level.inUse >= TAKEOVER_LEVEL;
-  }
-
   /** Returns the epochs for a hello, or undefined if there are none. */
   list(): readonly ShardEpoch[] | undefined {
     return this.#epochs.size === 0 ? undefined : [...this.#epochs.values()];
@@ -113,7 +104,7 @@ export class ShardEpochs {
 
   note(epoch: ShardEpoch): void {
     const next = merge(epoch, this.#epochs.get(epoch.group));
-    if (!this.isEnabled || next === undefined) return;
+    if (next === undefined) return;
     this.#epochs.set(next.group, next);
     this.#file.store(sealJson({ epochs: this.list() }), (error) => {
       if (error === undefined) this.#stored.set(next.group, next);

@@ -1,5 +1,5 @@
 /**
- * Gives a shard with manual failover another primary, from level 5 on. An operator's order, a hand-over and a shard that is left
+ * Gives a shard with manual failover another primary. An operator's order, a hand-over and a shard that is left
  * without a primary all take the same steps, which follow the first phase of Paxos:
  *
  * 1. survey: the nodes report their epochs and logs. Nothing changes, so a rejected order leaves no trace;

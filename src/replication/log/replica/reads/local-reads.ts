@@ -15,7 +15,6 @@ import { ErrorReply, type Reply } from '../../../../keyspace/reply.js';
 import type { NodeId } from '../../../../protocol/log-core.js';
 import type { ReadMachine } from '../../../../store/machine/roles.js';
 import { CLOCK_BEHIND } from '../../../../store/machine/roles.js';
-import { EFFECTS_LEVEL } from '../../../../store/scripts/trial/runs-script.js';
 import { isSlowRead } from '../../../abandoned-requests.js';
 import { getReadPosition } from '../../../read-position.js';
 import { readWithScripts } from '../../scripts/script-reads.js';
@@ -209,7 +208,7 @@ export class LocalReads {
   }
 
   #isTimedScript({ definition }: PendingRequest): boolean {
-    return definition === quoinEvalRo && this.#replica.host.level.inUse >= EFFECTS_LEVEL;
+    return definition === quoinEvalRo;
   }
 
   #isBatchable(request: PendingRequest): boolean {

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { quoinEval } from '../../../src/commands/internal/scripts/quoin-eval.js';
-import { encodeCall } from '../../../src/commands/internal/scripts/script-call.js';
-import { computeScriptHash } from '../../../src/commands/internal/scripts/sources.js';
+import { quoinExec } from '../../../src/commands/internal/scripts/quoin-exec.js';
+import { encodeTransaction } from '../../../src/commands/internal/transaction.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { AbandonedRequests } from '../../../src/replication/abandoned-requests.js';
 import { CommandBatches } from '../../../src/replication/log/replica/command-batches.js';
+import { FULL_ENTRY_MS } from '../../../src/replication/log/replica/transaction-cost.js';
 import { WriteHold } from '../../../src/replication/log/replica/write-hold.js';
-import { FULL_ENTRY_MS } from '../../../src/replication/log/scripts/script-costs.js';
 import { ScriptWatch } from '../../../src/replication/script-watch.js';
 import { manualEnv } from '../../support/fakes/manual-env.js';
 import { TestRequest } from '../../support/nodes/replica-world.js';
@@ -40,7 +40,7 @@ class Fixture {
     },
     {
       time: { canTimestamp: () => true, nextTimestamp: () => 1 },
-      level: { inUse: 1 },
+      level: { inUse: HIGHEST_LEVEL },
       hold: new WriteHold(),
       maintenance: { take: () => undefined, settle: NOTHING, admitEffects: () => 'admitted' },
       diskSpace: { takes: () => true },
@@ -50,19 +50,14 @@ class Fixture {
 
   /** Adds a command that stays in flight. Returns the number of entries. */
   addUnsynced(nowMs: number): number {
-    this.#batches.addControl(1, quoinEval, []);
+    this.#batches.addControl(1, quoinExec, []);
     this.#batches.propose(nowMs);
     return this.#entries.length;
   }
 
-  /** Runs a script `times` times in one event loop iteration, each for `eachMs`. Returns the number of runs in each entry. */
-  run(script: string, times: number, eachMs: number): number[] {
-    const source = bytes(script);
-    const key = bytes('k');
-    const args = encodeCall({
-      ...{ routingKey: key, hash: computeScriptHash(source), source },
-      ...{ keys: [key], args: [], rights: Buffer.alloc(0) },
-    });
+  /** Runs a transaction `times` times in one event loop iteration, each for `eachMs`. Returns the number of runs in each entry. */
+  run(times: number, eachMs: number): number[] {
+    const args = encodeTransaction(bytes('k'), [], []);
     const first = this.#entries.length;
     for (let sequence = 1; sequence <= times; sequence++) {
       const request = new TestRequest(['GET', 'k'], {
@@ -70,7 +65,7 @@ class Fixture {
         sequence,
         acknowledgedBelow: 0,
       });
-      this.#batches.add(Object.assign(request, { definition: quoinEval, args }), quoinEval, args);
+      this.#batches.add(Object.assign(request, { definition: quoinExec, args }), quoinExec, args);
       if (this.#batches.isFull) this.#batches.propose(0);
     }
     this.#batches.propose(0);
@@ -82,13 +77,12 @@ class Fixture {
   }
 }
 
-test('scripts are batched into an entry according to their last run times', () => {
+test('transactions are batched into an entry according to their last run times', () => {
   const log = new Fixture();
-  expect(Math.max(...log.run('return 1', 20, 0.1))).toBeLessThan(5);
-  expect(log.run('return 1', 200, 0.1)).toEqual([200]);
-  log.run('return 2', 2, 2 * FULL_ENTRY_MS);
-  expect(log.run('return 2', 5, 2 * FULL_ENTRY_MS)).toEqual([1, 1, 1, 1, 1]);
-  expect(log.run('return 1', 200, 0.1)).toEqual([200]);
+  expect(Math.max(...log.run(20, 0.1))).toBeLessThan(5);
+  expect(log.run(200, 0.1)).toEqual([200]);
+  log.run(2, 2 * FULL_ENTRY_MS);
+  expect(log.run(5, 2 * FULL_ENTRY_MS)).toEqual([1, 1, 1, 1, 1]);
 });
 
 test('more than two entries are in flight only if they are slow', () => {
@@ -97,9 +91,9 @@ test('more than two entries are in flight only if they are slow', () => {
   expect(timesMs.map((nowMs) => log.addUnsynced(nowMs))).toEqual([1, 2, 2, 3, 3, 4]);
 });
 
-test('a script that was slow once is batched again after it has run quickly', () => {
+test('transactions are batched again after a slow one, once they have run quickly', () => {
   const log = new Fixture();
-  log.run('return 1', 1, 8 * FULL_ENTRY_MS);
-  for (let i = 0; i < 20; i++) log.run('return 1', 1, 0.1);
-  expect(log.run('return 1', 100, 0.1)).toEqual([100]);
+  log.run(1, 8 * FULL_ENTRY_MS);
+  for (let i = 0; i < 20; i++) log.run(1, 0.1);
+  expect(log.run(100, 0.1)).toEqual([100]);
 });
