@@ -20,7 +20,6 @@ import {
   type YAMLMap,
 } from 'yaml';
 import { QuoinError } from '../base/errors.js';
-import { normalText } from './text.js';
 
 const AS_WRITTEN = { schema: 'failsafe', prettyErrors: false, merge: true } as const;
 
@@ -43,20 +42,39 @@ const UNKNOWN_TAG = `YAML tags are not supported; quote a value that begins with
 
 const FORBIDDEN_KEYS = new Set(['__proto__', 'constructor', 'prototype']);
 
+/** YAML takes these for letters. Inside a word they may be meant, but in the place of a blank they would change a key or a value. */
+const FALSE_BLANK = /(?<=^|[:-]\s*)[\u00a0\u2007\u202f\ufeff]|[\u00a0\u2007\u202f\ufeff](?=$|#)/;
+
+/** The library `yaml` does not know a lone CR as a line end. */
+const withLineFeeds = (text: string): string => text.replace(/\r\n?/g, '\n');
+
 /** Parses a file for a command that writes it again. Its scalars stay text, so that a password such as 007 does not become 7. */
 export function parseAsWritten(text: string): Document {
-  return parseDocument(normalText(text), AS_WRITTEN);
+  return parseDocument(withLineFeeds(text), AS_WRITTEN);
 }
 
-/** Returns the offset of the first scalar with a tag that is not plain. */
-function findUnknownTag(document: Document): number | undefined {
-  let offset: number | undefined;
+interface Misreading {
+  readonly offset: number;
+  readonly cause: string;
+}
+
+/** Finds the first scalar that YAML would read otherwise than its author means it. */
+function findMisreading(text: string, document: Document): Misreading | undefined {
+  let found: Misreading | undefined;
   visit(document, {
-    Scalar(_key, { tag, range }) {
-      if (tag !== undefined && !PLAIN_TAG.test(tag)) offset ??= range?.[0];
+    Scalar(_key, { tag, type, range }) {
+      const [start = 0, end = 0] = range ?? [];
+      if (tag !== undefined && !PLAIN_TAG.test(tag)) found ??= { offset: start, cause: UNKNOWN_TAG };
+      const blank = type === 'PLAIN' ? FALSE_BLANK.exec(text.slice(start, end)) : null;
+      if (blank === null) return;
+      const cause =
+        blank[0] === '\ufeff'
+          ? 'this line has an invisible byte order mark; remove it'
+          : 'this line has a no-break space; type a plain space, or quote the value';
+      found ??= { offset: start + blank.index, cause };
     },
   });
-  return offset;
+  return found;
 }
 
 export class ConfigurationSource {
@@ -76,18 +94,20 @@ export class ConfigurationSource {
   ) {
     this.#fileName = fileName;
     this.#lines = lines;
+    const misreading = findMisreading(text, document);
+    if (misreading !== undefined) {
+      const { line } = lines.linePos(misreading.offset);
+      throw new QuoinError('CONFIG_INVALID', `${fileName}:${line}: ${misreading.cause}`);
+    }
     const error = document.errors[0];
     if (error !== undefined) {
       const line = this.#lines.linePos(error.pos[0]).line;
-      const isVariable = normalText(text).startsWith('${', error.pos[0] - 1);
+      const isVariable = text.startsWith('${', error.pos[0] - 1);
       const isJoined = isOneOfMany && error.code === 'DUPLICATE_KEY';
       const remedy = isVariable ? QUOTE_VARIABLE : isJoined ? SEPARATE : undefined;
       const message = `${fileName}:${line}: ${firstLine(error.message)}`;
       throw new QuoinError('CONFIG_INVALID', message, { remedy });
     }
-    const tagged = findUnknownTag(document);
-    if (tagged !== undefined)
-      throw new QuoinError('CONFIG_INVALID', `${fileName}:${lines.linePos(tagged).line}: ${UNKNOWN_TAG}`);
     this.#root = document.contents;
     try {
       this.#value = document.toJS() ?? {};
@@ -98,16 +118,18 @@ export class ConfigurationSource {
   }
 
   /** Parses a text that is one document. Throws CONFIG_INVALID with the line when it is not valid YAML. */
-  static fromText(text: string, fileName: string): ConfigurationSource {
+  static fromText(written: string, fileName: string): ConfigurationSource {
+    const text = withLineFeeds(written);
     const lineCounter = new LineCounter();
-    const document = parseDocument(normalText(text), { lineCounter, ...AS_WRITTEN });
+    const document = parseDocument(text, { lineCounter, ...AS_WRITTEN });
     return new ConfigurationSource(text, document, lineCounter, fileName);
   }
 
   /** Parses a text with several documents, separated by `---` lines. Empty documents are skipped. Throws like `fromText`. */
-  static listFromText(text: string, fileName: string): ConfigurationSource[] {
+  static listFromText(written: string, fileName: string): ConfigurationSource[] {
+    const text = withLineFeeds(written);
     const lineCounter = new LineCounter();
-    const parsed = parseAllDocuments(normalText(text), { lineCounter, ...AS_WRITTEN });
+    const parsed = parseAllDocuments(text, { lineCounter, ...AS_WRITTEN });
     return (Array.isArray(parsed) ? parsed : [])
       .map((document) => new ConfigurationSource(text, document, lineCounter, fileName, true))
       .filter(({ value }) => value !== '');
@@ -138,9 +160,10 @@ export class ConfigurationSource {
       .map((part) => (/^\d+$/.test(part) ? Number(part) : part));
     if (separator < 1 || path.some((part) => part === '' || FORBIDDEN_KEYS.has(String(part))))
       throw new QuoinError('CONFIG_INVALID', `--set ${key}: must be key=value, such as cluster.replicas=3`);
-    const document = parseDocument(assignment.slice(separator + 1), { ...AS_WRITTEN, logLevel: 'error' });
-    if (findUnknownTag(document) !== undefined)
-      throw new QuoinError('CONFIG_INVALID', `--set ${key}: ${UNKNOWN_TAG}`);
+    const text = assignment.slice(separator + 1);
+    const document = parseDocument(text, { ...AS_WRITTEN, logLevel: 'error' });
+    const misreading = findMisreading(text, document);
+    if (misreading !== undefined) throw new QuoinError('CONFIG_INVALID', `--set ${key}: ${misreading.cause}`);
     let value: unknown;
     try {
       if (document.errors[0] !== undefined) throw document.errors[0];

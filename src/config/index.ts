@@ -8,7 +8,6 @@ export { toConfigurationDocument } from './render.js';
 export type { NodeSelection } from './shards/own-node.js';
 export { formatShardFile, isShardFile, readShardFile, truncateShardFile } from './shards/shard-file.js';
 export { parseShards } from './shards/shard-list.js';
-export { decodeText } from './text.js';
 export { defaultConfiguration, type LogLevel, type NodeConfiguration } from './types.js';
 export { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from './units.js';
 export { readVariableOverrides } from './variable-settings.js';

@@ -1,10 +1,11 @@
 /**
- * Reads PEM files in all common variants: with any line ends, a byte-order mark or two bytes for each character, several
+ * Reads PEM files in all common variants: with any line ends, a byte order mark, several
  * certificates in any order, the key in the same file, and text around it all.
  *
  * Every error names the configuration's key, the file and the cause.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { decodeLoosely } from '../base/encoding/text.js';
 import { QuoinError } from '../base/errors.js';
 import { readWholeFile } from '../env/real/platform/busy-files.js';
 
@@ -45,15 +46,14 @@ function readPemBlocks(file: NamedFile): readonly Block[] {
       },
     );
   }
-  // PEM is ASCII, so UTF-16 becomes readable without its zero bytes.
-  const text = bytes.toString('latin1').replaceAll('\0', '');
+  const text = decodeLoosely(bytes);
   const blocks = [...text.matchAll(BLOCK)].map(([block, label = '']) => ({ label, text: block }));
   if (blocks.length > 0) return blocks;
   if (text.trim() === '') throw invalidFileError(file, 'is empty');
   throw invalidFileError(
     file,
     'is not a PEM file',
-    'Convert it with openssl, which reads the forms DER and PKCS#12 too: it must have a line -----BEGIN ...-----.',
+    'Convert it with openssl, which reads the forms DER and PKCS#12 too: it must be UTF-8, and have a line -----BEGIN ...-----.',
   );
 }
 

@@ -1,12 +1,9 @@
 /** Configuration files as people and their editors save them. */
+
 import { expect, test } from 'vitest';
 import { stringify } from 'yaml';
-import {
-  decodeText,
-  defaultConfiguration,
-  parseConfiguration,
-  toConfigurationDocument,
-} from '../../src/config/index.js';
+import { decodeText } from '../../src/base/encoding/text.js';
+import { defaultConfiguration, parseConfiguration, toConfigurationDocument } from '../../src/config/index.js';
 
 const TEXT = `# Größe: ein Knoten
 node:
@@ -26,11 +23,8 @@ test.each([
   ['UTF-8 with a byte-order mark', Buffer.from(`\uFEFF${TEXT}`)],
   ['UTF-16, little-endian', utf16le(`\uFEFF${TEXT}`)],
   ['UTF-16, big-endian', utf16le(`\uFEFF${TEXT}`).swap16()],
-  ['UTF-16 without a mark, little-endian', utf16le(TEXT)],
-  ['UTF-16 without a mark, big-endian', utf16le(TEXT).swap16()],
   ['line ends of Windows', Buffer.from(TEXT.replaceAll('\n', '\r\n'))],
   ['line ends of the old Mac', Buffer.from(TEXT.replaceAll('\n', '\r'))],
-  ['no-break spaces', Buffer.from(TEXT.replace(/ (?=id|zone|name|n:|- |repl|quorum|n7)/g, '\u00a0'))],
 ])('reads %s as meant', (_name, bytes) => {
   expect(parseConfiguration(decodeText(bytes, 'quoin.yaml'), 'quoin.yaml')).toEqual(EXPECTED);
 });
@@ -44,10 +38,30 @@ test('names the line of a mistake whatever the line ends are', () => {
 });
 
 test.each([
-  ['Windows-1252', Buffer.from(TEXT, 'latin1'), 'quoin.yaml:1: the text is not valid UTF-8'],
-  ['half a character', Buffer.from([0xff, 0xfe, 0x00, 0xd8]), 'not valid UTF-16'],
+  ['Windows-1252', Buffer.from(`#\r\n${TEXT}`, 'latin1'), 'quoin.yaml:2: the text is neither UTF-8 nor'],
+  ['half a character', Buffer.from([0xff, 0xfe, 0x00, 0xd8]), 'quoin.yaml:1: the text is neither UTF-8 nor'],
+  ['UTF-16 without a mark', utf16le('node: {}'), 'nor UTF-16 with a byte order mark'],
 ])('refuses %s with the cause', (_name, bytes, message) => {
   expect(() => decodeText(bytes, 'quoin.yaml')).toThrow(message);
+});
+
+test.each([
+  ['as indentation', 'node:\n\u00a0\u00a0id: n7', 2],
+  ['behind a colon', 'node:\n  zone: a\n  id:\u00a0n7', 3],
+  ['before a value', 'node:\r  id: \u202fn7', 2],
+  ['behind a value', 'node:\r\n  zone: a\u00a0\r\n', 2],
+  ['before a comment', 'node:\n  zone: a\u00a0# the first', 2],
+  ['behind a dash', 'buckets:\n  -\u00a0name: a', 2],
+  ['in a list', 'node: { roles: [storage,\u00a0coordinator] }', 1],
+])('refuses a no-break space %s, and names its line', (_where, text, line) => {
+  expect(() => parseConfiguration(text, 'quoin.yaml')).toThrow(
+    `quoin.yaml:${line}: this line has a no-break space`,
+  );
+});
+
+test('reads a file whose comment an editor has garbled', () => {
+  const bytes = Buffer.from(`# Gr\ufffd\ufffde :\u00a0\n${TEXT}`);
+  expect(parseConfiguration(decodeText(bytes, 'quoin.yaml'), 'quoin.yaml')).toEqual(EXPECTED);
 });
 
 test('keeps no-break spaces that belong to a value', () => {

@@ -1,7 +1,8 @@
 /** Files of sharded stores as editors save them, and how a node parses them. */
+
 import { describe, expect, test } from 'vitest';
+import { decodeText } from '../../src/base/encoding/text.js';
 import {
-  decodeText,
   formatShardFile,
   type NodeConfiguration,
   type NodeSelection,
@@ -36,7 +37,6 @@ test.each([
   ['with tabs', TEXT.replaceAll('  ', '\t')],
   ['with tabs and spaces', TEXT.replace('  Index', '\tIndex')],
   ['with line ends of Windows', TEXT.replaceAll('\n', '\r\n')],
-  ['put together of files with byte-order marks', `\ufeff${FIRST}---\n\ufeff${SECOND}`],
   [
     'with keys in another case',
     TEXT.replace('Shard:', 'shard:').replace('Name:', 'NAME:').replace('Index:', 'index:'),
@@ -63,6 +63,7 @@ test.each([
     TEXT.replace('Replicas: [127.0.0.33', 'Replica: [127.0.0.33'),
     'shards.yaml:11: Shard.Replica: unknown key; did you mean Replicas?',
   ],
+  ['a second byte order mark', `${FIRST}---\n\ufeff${SECOND}`, 'shards.yaml:7: this line has an invisible'],
   ['a gap', TEXT.replace('Index: 1', 'Index: 2'), 'shards.yaml:9: Shard.Index: 2 leaves a gap'],
   [
     'an index twice',

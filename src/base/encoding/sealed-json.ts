@@ -31,8 +31,7 @@ export function sealJson(value: object): Buffer {
  * when the file has changed since it was written.
  */
 export function unsealJson(path: string, bytes: Buffer, remedy: string): Unsealed | undefined {
-  // An editor may have added a byte order mark.
-  const text = bytes.toString('utf8').replace(/^\uFEFF/, '');
+  const text = new TextDecoder().decode(bytes);
   const damaged = (cause?: unknown): QuoinError =>
     new QuoinError('DIRECTORY_DAMAGED', `${path} does not match its checksum`, { cause, remedy });
   let parsed: unknown;

@@ -1,9 +1,11 @@
 /** `quoin supervisor`: runs nodes and load on its machine for others, in the foreground. */
+
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
+import { decodeText } from '../../base/encoding/text.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import { formatAddress, isLoopbackHost, parseAddress } from '../../base/network/address.js';
-import { decodeText, parseConfiguration } from '../../config/index.js';
+import { parseConfiguration } from '../../config/index.js';
 import { readWholeFile } from '../../env/real/platform/busy-files.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 

@@ -3,15 +3,16 @@
  * of the store's nodes. Only a configuration can name certificates and users. `quoin init` writes one for each node of a store, in a
  * folder with the node's name.
  */
+
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { asObject } from '../../base/encoding/json-values.js';
+import { decodeText } from '../../base/encoding/text.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
 import { parseAsWritten } from '../../config/document.js';
 import {
-  decodeText,
   formatShardFile,
   isShardFile,
   parseConfiguration,

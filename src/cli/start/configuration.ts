@@ -1,9 +1,10 @@
 /** Loads the configuration that a node starts with: the file of `--config` with the changes of `--set`. `paths.ts` resolves its paths. */
+
 import { dirname, resolve } from 'node:path';
+import { decodeText } from '../../base/encoding/text.js';
 import { QuoinError } from '../../base/errors.js';
 import {
   checkPasswords,
-  decodeText,
   findUnexpandedKeys,
   looksLikePlaceholder,
   type NodeConfiguration,

@@ -59,28 +59,10 @@ function withKnownKeys(value: unknown): unknown {
   return record;
 }
 
-/** Widths that editors give a tab. Where a file mixes tabs and spaces, the first width that gives valid YAML is taken. */
-const TAB_WIDTHS = [8, 4, 2] as const;
-
-function withoutTabs(text: string, width: number): string {
-  return text.replace(/^[ \t]*\t[ \t]*/gm, (blanks) => {
-    let column = 0;
-    for (const blank of blanks) column += blank === '\t' ? width - (column % width) : 1;
-    return ' '.repeat(column);
-  });
-}
-
+/** A tab indents as much as the two spaces that `formatShardFile` writes. */
 function parseDocuments(text: string, fileName: string): ConfigurationSource[] {
-  // Concatenated files have byte-order marks in the middle.
-  const plain = text.replaceAll('\ufeff', '');
-  let error: unknown;
-  for (const width of TAB_WIDTHS)
-    try {
-      return ConfigurationSource.listFromText(withoutTabs(plain, width), fileName);
-    } catch (cause) {
-      error ??= cause;
-    }
-  throw error;
+  const spaced = text.replace(/^[ \t]+/gm, (blanks) => blanks.replaceAll('\t', '  '));
+  return ConfigurationSource.listFromText(spaced, fileName);
 }
 
 /** An issue with one shard, with the YAML document that it refers to. */
