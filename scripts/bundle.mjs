@@ -228,6 +228,7 @@ for (const client of CLIENTS)
     entryPoints: ['src/client/index.ts'],
     bundle: true,
     target: 'es2022',
+    mainFields: ['module', 'main'],
     logLevel: 'warning',
     ...client,
   });

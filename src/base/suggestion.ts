@@ -1,25 +1,12 @@
-/** 'Did you mean': the nearest of some known words, by edit distance (optimal string alignment). */
+/** 'Did you mean': the nearest of some known words, by edit distance. */
+import { distance } from 'fastest-levenshtein';
 
-function distance(left: string, right: string): number {
-  let beforePrevious: number[] = [];
-  let previous = Array.from({ length: right.length + 1 }, (_, index) => index);
-  for (let row = 1; row <= left.length; row++) {
-    const current = [row];
-    for (let column = 1; column <= right.length; column++) {
-      const same = left[row - 1] === right[column - 1];
-      let edits = Math.min(
-        previous[column]! + 1,
-        current[column - 1]! + 1,
-        previous[column - 1]! + (same ? 0 : 1),
-      );
-      if (row > 1 && column > 1 && left[row - 1] === right[column - 2] && left[row - 2] === right[column - 1])
-        edits = Math.min(edits, beforePrevious[column - 2]! + 1);
-      current.push(edits);
-    }
-    beforePrevious = previous;
-    previous = current;
-  }
-  return previous[right.length]!;
+const sortLetters = (word: string): string => word.split('').sort().join('');
+
+/** The library counts two swapped letters as two edits, although they are one slip. */
+function countSlips(left: string, right: string): number {
+  const edits = distance(left, right);
+  return edits === 2 && sortLetters(left) === sortLetters(right) ? 1 : edits;
 }
 
 /** The known word nearest to `word`, or undefined when none is near. Ignores case and punctuation. */
@@ -31,7 +18,7 @@ export function findNearestWord(word: string, known: readonly string[]): string 
   for (const candidate of known) {
     const target = plain(candidate);
     // A prefix ('checkpoint' for 'checkpointInterval') is as near as one typing error.
-    const edits = wanted.length >= 4 && target.startsWith(wanted) ? 1 : distance(wanted, target);
+    const edits = wanted.length >= 4 && target.startsWith(wanted) ? 1 : countSlips(wanted, target);
     if (edits < bestEdits) {
       bestEdits = edits;
       best = candidate;

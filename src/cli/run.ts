@@ -4,10 +4,10 @@
  */
 import { Command, CommanderError } from 'commander';
 import { QuoinError } from '../base/errors.js';
+import { VERSION } from '../base/version.js';
 import { attachCommand } from './directory/option.js';
 import { formatFailure, toExitCode } from './failure.js';
 import { type CliContext, type CliIo, printLine } from './io.js';
-import { packageVersion } from './version.js';
 
 type AddCommand = (program: Command, context: CliContext) => void;
 
@@ -106,7 +106,7 @@ export async function createProgram(context: CliContext, argv: readonly string[]
   const { io } = context;
   const program = new Command('quoin')
     .description('A distributed key-value store; each bucket has its own guarantee.')
-    .version(packageVersion(), '-V, --version', 'print the version')
+    .version(VERSION, '-V, --version', 'print the version')
     .addHelpText('after', OVERVIEW)
     .exitOverride()
     // The options after the first argument of `bench compare` belong to that command.

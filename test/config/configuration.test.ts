@@ -483,6 +483,7 @@ describe('units', () => {
 
   test('findNearestWord suggests only a similar word', () => {
     expect(findNearestWord('Replica', ['replicas', 'placement'])).toBe('replicas');
+    expect(findNearestWord('zoen', ['id', 'zone'])).toBe('zone');
     expect(findNearestWord('completely', ['replicas', 'placement'])).toBeUndefined();
   });
 });

@@ -1,6 +1,5 @@
 /** Formats numbers, sizes and durations for display. */
-
-const BYTE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
+import bytes from 'bytes';
 
 /** Formats a number with at most three significant digits and no trailing zeros. */
 function short(value: number): string {
@@ -8,15 +7,9 @@ function short(value: number): string {
 }
 
 /** As in the configuration, 1 kB has 1024 bytes. */
-export function formatBytes(bytes: number | undefined): string {
-  if (bytes === undefined || !Number.isFinite(bytes)) return '–';
-  let value = bytes;
-  let unit = 0;
-  while (value >= 999.5 && unit < BYTE_UNITS.length - 1) {
-    value /= 1024;
-    unit++;
-  }
-  return `${short(value)} ${BYTE_UNITS[unit]}`;
+export function formatBytes(sizeBytes: number | undefined): string {
+  const text = bytes.format(Math.round(sizeBytes ?? Number.NaN), { decimalPlaces: 1, unitSeparator: ' ' });
+  return text?.replace('KB', 'kB') ?? '–';
 }
 
 export function formatCount(count: number | undefined): string {

@@ -1,23 +1,13 @@
 /** Formats the keys, bytes and times that `quoin backup` and `quoin restore` show. */
 
+import { formatBytes } from '../../api/status/figures.js';
 import type { CliIo } from '../io.js';
 import { LOGGED_EVERY_MS, type ProgressLine, startProgress } from '../up/progress.js';
 
-const SIZES = ['bytes', 'KB', 'MB', 'GB', 'TB'];
 /** The interval between progress updates on a terminal. Other output gets fewer lines, and none for short operations. */
 const PROGRESS_INTERVAL_MS = 200;
 /** The remaining time is estimated only after this much time has elapsed. */
 const ESTIMATE_AFTER_MS = 2000;
-
-export function formatByteCount(sizeBytes: number): string {
-  let unit = 0;
-  let size = sizeBytes;
-  while (size >= 1000 && unit < SIZES.length - 1) {
-    size /= 1000;
-    unit++;
-  }
-  return `${unit > 0 && size < 10 ? size.toFixed(1) : Math.round(size)} ${SIZES[unit]}`;
-}
 
 export function formatKeyCount(keys: number): string {
   return `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}`;
@@ -59,9 +49,7 @@ export class TransferProgress {
       doneShare === undefined
         ? ''
         : `, ${Math.floor(doneShare * 100)} %${formatTimeLeft(nowMs - this.#startMs, doneShare)}`;
-    this.#line.update(
-      `${this.#verb}: ${formatKeyCount(this.keys)}, ${formatByteCount(this.sizeBytes)}${share}`,
-    );
+    this.#line.update(`${this.#verb}: ${formatKeyCount(this.keys)}, ${formatBytes(this.sizeBytes)}${share}`);
   }
 
   end(): void {

@@ -16,9 +16,7 @@ import {
 } from '../../services/backup/format.js';
 import { isInline } from '../../types/collections/stored-value.js';
 import type { CliIo } from '../io.js';
-import { explainPackedFile } from './packed-files.js';
 
-const BACKUP_SIGNATURE = 'QUOIN ';
 const READ_BYTES = 1024 * 1024;
 
 /** `-` is standard input. */
@@ -123,19 +121,6 @@ export interface BackupPart {
   readonly moment?: number;
 }
 
-/** Like `readFileBytes`, but rejects a compressed file or an archive. */
-async function* readBackupBytes(file: string, io: CliIo): AsyncGenerator<Buffer, void, undefined> {
-  let isFirst = true;
-  for await (const bytes of readFileBytes(file, io)) {
-    if (isFirst && bytes.toString('latin1', 0, BACKUP_SIGNATURE.length) !== BACKUP_SIGNATURE) {
-      const packed = explainPackedFile(file === '-' ? 'the input' : file, bytes, 'quoin restore -');
-      if (packed !== undefined) throw packed;
-    }
-    isFirst = false;
-    yield bytes;
-  }
-}
-
 /** Yields the parts of the backup to restore, omitting anything newer than `moment`, and the marks that older backups carry. */
 export async function* readBackupChunks(
   { file, moment }: BackupPart,
@@ -143,7 +128,7 @@ export async function* readBackupChunks(
 ): AsyncGenerator<BackupChunk, void, undefined> {
   const isWanted = (record: BackupRecord): boolean =>
     (moment === undefined || record.moment <= moment) && !isRestoreKey(record.key);
-  for await (const chunk of readBackup(readBackupBytes(file, io))) {
+  for await (const chunk of readBackup(readFileBytes(file, io))) {
     yield chunk.kind === 'records' ? { ...chunk, records: chunk.records.filter(isWanted) } : chunk;
     if (chunk.kind === 'moment' && chunk.moment.moment === moment) return;
   }

@@ -1,10 +1,11 @@
 /** `quoin backup FILE`: makes a backup of a running cluster, or summarizes an existing one. */
 
 import type { Command } from 'commander';
+import { formatBytes } from '../../api/status/figures.js';
 import { QuoinError } from '../../base/errors.js';
 import { checkNoRecordsLacking, ReplacedBackup } from '../../embed/backup-file.js';
 import { OutputFile } from '../backup/output-file.js';
-import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/progress.js';
+import { formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import {
   type BackupSummary,
   checkBackup,
@@ -104,7 +105,7 @@ export function addBackupCommand(program: Command, { io }: CliContext): void {
       const { metadata, totalKeys, dataBytes } = summary;
       const caveat =
         unverified.length === 0 ? '' : `; not verified: ${unverified.map(({ name }) => name).join(', ')}`;
-      const holds = `${formatKeyCount(totalKeys)}, ${formatByteCount(dataBytes)}, as of ${formatUtcTime(metadata.atMs)}${caveat}`;
+      const holds = `${formatKeyCount(totalKeys)}, ${formatBytes(dataBytes)}, as of ${formatUtcTime(metadata.atMs)}${caveat}`;
       if (options.check === true) printLine(output, formatSummaryTable(summary));
       printLine(output, options.check === true ? `${file} is whole: ${holds}` : `wrote ${file}: ${holds}`);
     });

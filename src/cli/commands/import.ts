@@ -1,8 +1,10 @@
 /** `quoin import SOURCE`: copies the keys of Redis or Valkey into a running cluster, follows their changes, or compares both sides. */
+
 import type { Command } from 'commander';
+import { formatBytes } from '../../api/status/figures.js';
 import { QuoinError } from '../../base/errors.js';
 import { visibleLine } from '../../base/visible-text.js';
-import { formatByteCount, formatKeyCount } from '../backup/progress.js';
+import { formatKeyCount } from '../backup/progress.js';
 import { type NodeOptions, withConnection } from '../connection.js';
 import { type CheckResult, checkFile, checkServer } from '../import/check.js';
 import { importFile, importServer, withSnapshotFile } from '../import/copy.js';
@@ -108,7 +110,7 @@ function printCheck(
 function describeStatus(status: FollowStatus): string {
   if ('passMs' in status)
     return `following by SCAN: the last pass took ${status.passMs} ms and changed ${formatKeyCount(status.changedKeys)}`;
-  const lag = status.lagBytes === undefined ? 'unknown' : formatByteCount(status.lagBytes);
+  const lag = status.lagBytes === undefined ? 'unknown' : formatBytes(status.lagBytes);
   return `following: lag ${lag}, commands applied: ${status.commands.toLocaleString('en-US')}`;
 }
 

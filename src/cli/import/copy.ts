@@ -3,10 +3,10 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { formatBytes } from '../../api/status/figures.js';
 import { QuoinError } from '../../base/errors.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { withoutLogin } from '../../client/discovery/url-credentials.js';
-import { formatByteCount } from '../backup/progress.js';
 import { readFileBytes } from '../backup/reading.js';
 import type { CliIo } from '../io.js';
 import { explainAppendOnlyFile } from '../rdb/file-reader.js';
@@ -65,7 +65,7 @@ async function receiveSnapshot(
   const progress = startProgress({ ...io, stdout: io.stderr }, isQuiet);
   const show = (): void => {
     const { sizeBytes } = link.snapshot;
-    const state = sizeBytes === 0 ? 'waiting for' : `received ${formatByteCount(sizeBytes)} of`;
+    const state = sizeBytes === 0 ? 'waiting for' : `received ${formatBytes(sizeBytes)} of`;
     progress.update(`${state} the snapshot of ${link.address}`);
   };
   const timer = setInterval(show, io.interactive ? PROGRESS_EVERY_MS : LOGGED_EVERY_MS);

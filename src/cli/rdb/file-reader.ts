@@ -9,7 +9,6 @@ import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { crc64 } from '../../types/dump/crc64.js';
 import { isKnownVersion, VALKEY_VERSION } from '../../types/dump/value-codec.js';
-import { explainPackedFile, SIGNATURE_BYTES } from '../backup/packed-files.js';
 import { RdbCursor, type RdbInput, UnexpectedEnd } from './cursor.js';
 import {
   KEY_METADATA,
@@ -43,6 +42,7 @@ const CHECKSUM_STEP_BYTES = 1024 * 1024;
 const TRANSFER_MARK = /^[0-9a-f]{40}$/;
 const DAMAGE_REMEDY = 'Copy the file again from where it came, or make a new one with redis-cli --rdb FILE.';
 /** An append-only file begins with a command or a timestamp, unless it has a snapshot as its preamble. */
+const AOF_PEEK_BYTES = 512;
 const AOF_START = /^(\*\d+\r\n|#TS:\d)/;
 const AOF_MANIFEST = /^file .+ seq \d+ type [bhi]\b/m;
 const PAGE_KEYS = 1000;
@@ -87,11 +87,11 @@ export class RdbFileReader {
       if (header === '') throw this.#damaged('is empty');
       if (header.startsWith('QUOIN '))
         throw this.#damaged('is a backup of Quoin, not an RDB file', 'Read it with quoin restore.');
-      const start = this.#cursor.peek(SIGNATURE_BYTES);
-      const packed = explainPackedFile(this.#name, start, 'quoin import -');
-      if (packed !== undefined) throw packed;
-      this.#rejectAppendOnly(start.toString('latin1'));
-      throw this.#damaged('is not an RDB file');
+      this.#rejectAppendOnly(this.#cursor.peek(AOF_PEEK_BYTES).toString('latin1'));
+      throw this.#damaged(
+        'is not an RDB file',
+        'Unpack a compressed file or an archive first, or pipe it: zcat FILE | quoin import -',
+      );
     }
     this.#cursor.position = HEADER_BYTES;
     return Number(digits ?? valkeyDigits);

@@ -1,9 +1,10 @@
 /** Checks, before anything is deleted or written, that the target of an import or export will accept the keys and keep them. */
+
 import { randomUUID } from 'node:crypto';
+import { formatBytes } from '../../api/status/figures.js';
 import { QuoinError } from '../../base/errors.js';
 import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { RespError } from '../../client/transport/resp-reader.js';
-import { formatByteCount } from '../backup/progress.js';
 import type { Connection } from './connection.js';
 import { quoteKey } from './key-reader.js';
 import type { ListedBucket } from './servers.js';
@@ -91,7 +92,7 @@ export function checkCapacity(target: string, neededBytes: number, capacityBytes
   if (capacityBytes === undefined || neededBytes <= capacityBytes) return;
   throw new QuoinError(
     'OUT_OF_MEMORY',
-    `the keys need at least ${formatByteCount(neededBytes)}, but ${target} can hold ${formatByteCount(capacityBytes)}; nothing was written`,
+    `the keys need at least ${formatBytes(neededBytes)}, but ${target} can hold ${formatBytes(capacityBytes)}; nothing was written`,
     { remedy: 'Raise the memory limit of the target.' },
   );
 }

@@ -1,4 +1,5 @@
 /** Draws the figures of a cluster as lines of text that fit a terminal. */
+import { wrapAnsi } from 'fast-wrap-ansi';
 import { formatAge, formatBytes, formatCount, formatMs } from '../../api/status/figures.js';
 import { getNodeState } from '../../api/status/node-state.js';
 import type { Backup, Overview } from '../../api/status/overview.js';
@@ -47,16 +48,8 @@ const BUCKET_ROWS = 6;
 
 /** Breaks a text between words. */
 function wrapText(text: string, columns: number, mark: Mark): Line[] {
-  const lines: string[] = [];
-  let line = '';
-  for (const word of visibleLine(text).split(' ')) {
-    const longer = line === '' ? word : `${line} ${word}`;
-    if (longer.length > columns && line !== '') {
-      lines.push(line);
-      line = word;
-    } else line = longer;
-  }
-  return [...lines, line].map((one) => ({ text: one, mark }));
+  const lines = wrapAnsi(visibleLine(text), columns).split('\n');
+  return lines.map((line) => ({ text: line, mark }));
 }
 
 /** Draws the last hour as a row of bars, each as high as the highest rate in its interval. */

@@ -16,6 +16,7 @@ const CLEAR_LINE = '\r\u001b[K';
 /** Output that is not a terminal gets at most one progress line in this interval. */
 export const LOGGED_EVERY_MS = 10_000;
 
+/** The spinner of `@clack/prompts` would read standard input, and end the process with code 0 at Ctrl-C. */
 class DrawnLine implements ProgressLine {
   readonly #output: Output;
   readonly #timer = setInterval(() => this.#draw(), FRAME_MS);

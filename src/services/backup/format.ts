@@ -276,7 +276,10 @@ function checkMagic(magic: Buffer, release: Release): void {
     throw new QuoinError('BACKUP_DAMAGED', 'this is an RDB file of Redis or Valkey, not a backup of Quoin', {
       remedy: 'Read it with quoin import FILE.',
     });
-  if (!magic.subarray(0, MAGIC.length).equals(MAGIC)) throw damaged('this is not a backup');
+  if (!magic.subarray(0, MAGIC.length).equals(MAGIC))
+    throw new QuoinError('BACKUP_DAMAGED', 'this is not a backup', {
+      remedy: 'Unpack a compressed file or an archive first, or pipe it: zcat FILE | quoin restore -',
+    });
   const version = magic[MAGIC.length]!;
   if (version !== VERSION)
     throw new QuoinError(

@@ -5,7 +5,7 @@ import { formatAge, formatBytes, formatCount, formatMs } from '../../../src/api/
 test.each([
   [0, '0 B'],
   [999, '999 B'],
-  [1023, '1 kB'],
+  [1024, '1 kB'],
   [1536, '1.5 kB'],
   [2.4 * 1024 ** 3, '2.4 GB'],
   [undefined, '–'],

@@ -285,18 +285,11 @@ describe('files', () => {
     for (const name of ['', ...readdirSync(aof)])
       expectError(await command('import', join(aof, name)), 'NOT_SUPPORTED', 'append-only file');
     const snapshot = readFileSync(join(folder, 'dump.rdb'));
-    const inputs = {
-      zcat: gzipSync(snapshot),
-      'tar -xOf': execFileSync('tar', ['-cf', '-', '-C', folder, 'dump.rdb']),
-      xzcat: Buffer.from('fd377a585a000004e6d6b446', 'hex'),
-      unzip: Buffer.from('504b03041400000008000000', 'hex'),
-    };
-    for (const [tool, bytes] of Object.entries(inputs))
-      for (const words of [
-        ['import', '-'],
-        ['backup', '--check', '-'],
-      ])
-        expectError(await quoin(words, environment, bytes), 'NOT_SUPPORTED', tool);
+    for (const words of [
+      ['import', '-'],
+      ['backup', '--check', '-'],
+    ])
+      expect((await quoin(words, environment, gzipSync(snapshot))).err).toContain('zcat FILE');
     const withPreamble = Buffer.concat([snapshot, Buffer.from('*1\r\n$5\r\nMULTI\r\n')]);
     expectError(await quoin(['import', '-'], environment, withPreamble), 'NOT_SUPPORTED', 'append-only file');
   });

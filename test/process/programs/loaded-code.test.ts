@@ -21,8 +21,8 @@ function listSources(file: string): string[] {
 }
 
 test.each([
-  ['index.js', ['croner']],
-  ['embed/worker.js', ['luaparse']],
+  ['index.js', ['@exodus', 'croner', 'fastest-levenshtein']],
+  ['embed/worker.js', ['luaparse', '@exodus']],
 ])('%s loads few files, all ASCII, and of the bundled packages only %j', (entry, expected) => {
   const files = listLoadedFiles(entry);
   const packages = files
