@@ -174,10 +174,10 @@ module.exports = {
         'The real Env implements contracts and is chosen where a node is started: in api/serve.ts, the embedding layer and the command line.',
       severity: 'error',
       from: { path: '^(src|sim)/', pathNot: '^src/(env/real|embed|cli|testing)/|^src/api/serve\\.ts$' },
-      // Certificates and the audit log are real files too, and follow the same rules. LMDB differs between systems.
+      // Certificates and the audit log are real files too, and follow the same rules. LMDB and processors differ between systems.
       to: {
         path: '^src/env/real/',
-        pathNot: '^src/env/real/(permissions|platform/(busy-files|lmdb-checks|system))\\.ts$',
+        pathNot: '^src/env/real/(permissions|platform/(busy-files|lmdb-checks|processor|system))\\.ts$',
       },
     },
     {

@@ -18,6 +18,10 @@ export default {
       "PropertyDefinition[accessibility='private'], MethodDefinition[accessibility='private'][kind!='constructor']",
       'Private state is #private.',
     ),
+    'no-system-files': forbid(
+      'Literal[value=/^\\u002f(proc|sys)\\b/], TemplateElement[value.raw=/^\\u002f(proc|sys)\\b/]',
+      'Only src/env reads /proc and /sys.',
+    ),
     'no-reserved-log-field': forbid(
       'CallExpression[callee.property.name=/^(trace|debug|info|warn|error)$/][arguments.length=2] > ObjectExpression > Property[key.name=/^(level|time|node|msg)$/]',
       'Every JSON log line has this key already, and parsers keep only its last value; name the field otherwise.',

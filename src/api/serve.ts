@@ -215,7 +215,7 @@ export async function serveNode(
     traffic,
     openDiskStore: (directory) => openCheckedStores({ directory, clock: env.clock, disk: env.disk }),
     rebuildDiskStore: (directory) => rebuildStores({ directory, clock: env.clock, disk: env.disk }),
-    checkEngine: (kind) => checkEngine(kind, env.disk),
+    checkEngine,
     users,
     onFailed: end,
     onDirectoryCreated: ignoreInGit,

@@ -14,7 +14,7 @@ import { openStoresFor } from './support/stores.js';
 
 /** Flips the bit through the library, because RocksDB would detect a change in its files. */
 async function flipValueBit(directory: string, table: string, key: Buffer, value: Buffer): Promise<void> {
-  const { RocksLevel } = loadRocksDb(new RealDisk());
+  const { RocksLevel } = loadRocksDb();
   const database = new RocksLevel(join(directory, 'rocksdb'), {});
   await database.open({});
   const name = Buffer.from(table);
@@ -111,7 +111,7 @@ test('without the library the engine says what to install', () => {
     code: 'MODULE_NOT_FOUND',
   });
   expect(() =>
-    loadRocksDb(new RealDisk(), () => {
+    loadRocksDb(() => {
       throw missing;
     }),
   ).toThrow(
@@ -127,7 +127,7 @@ test.each([
   ['No native build was found for platform=linux arch=arm64\n    loaded from: /x', undefined],
 ])('where the package has no binary that fits the engine says so: %s', (message, code) => {
   expect(() =>
-    loadRocksDb(new RealDisk(), () => {
+    loadRocksDb(() => {
       throw Object.assign(new Error(message), { code });
     }),
   ).toThrow(
@@ -139,14 +139,10 @@ test.each([
 });
 
 test('a processor without AVX2 is never given the library', () => {
-  const processor = (flags: string) => ({
-    exists: () => true,
-    read: () => Buffer.from(`model\t: x\nflags\t\t: ${flags}\n`),
-  });
   const load = vi.fn(() => ({}));
-  expect(() => loadRocksDb(processor('fpu avx avx512f'), load)).toThrow(/does not have AVX2/);
+  expect(() => loadRocksDb(load, ['fpu', 'avx', 'avx512f'])).toThrow(/does not have AVX2/);
   expect(load).not.toHaveBeenCalled();
-  loadRocksDb(processor('fpu avx avx2 bmi2'), load);
+  loadRocksDb(load, ['fpu', 'avx', 'avx2']);
   expect(load).toHaveBeenCalledOnce();
 });
 

@@ -319,7 +319,11 @@ export function addStartCommand(program: Command, context: CliContext): void {
         // The node has left the cluster as intended, perhaps while it was stopped. The exit code is 0, so that service managers do not restart it.
         if (error instanceof QuoinError && error.code === 'NODE_REMOVED')
           printLine(io.stderr, formatFailure(error, options.json));
-        else throw withListeners(error);
+        else
+          throw withListeners(error, [
+            ...Object.values(configuration.listen),
+            configuration.slack?.listen ?? '',
+          ]);
       } finally {
         forgetSignals();
         forgetHangUps();

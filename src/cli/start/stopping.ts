@@ -11,9 +11,10 @@
  * The end of any other parent does not matter: the parent of a service, or of a command under `nohup` or `setsid`, may end at any
  * time.
  */
-import { closeSync, constants, openSync, readFileSync } from 'node:fs';
+import { closeSync, constants, openSync } from 'node:fs';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
+import { readSessionId } from '../../env/real/platform/processes.js';
 import { hasSignals } from '../../env/real/platform/system.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -36,14 +37,9 @@ function hasTerminal(): boolean {
  * independently.
  */
 function leadsSession(): boolean {
-  try {
-    const stat = readFileSync('/proc/self/stat', 'utf8');
-    // The fields after the name, which may contain spaces, are: state, parent, process group, session.
-    return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[3]) === process.pid;
-  } catch {
-    // Systems without /proc: the first process of a session has no terminal.
-    return !hasTerminal();
-  }
+  const session = readSessionId();
+  // Where the system does not say, the first process of a session is known by having no terminal.
+  return session === undefined ? !hasTerminal() : session === process.pid;
 }
 
 function isDetachedFromTerminal(environment: Environment): boolean {

@@ -2,9 +2,10 @@
 
 import { parseAddress } from '../../base/network/address.js';
 import { findLockHolder } from '../../env/real/directory-lock.js';
+import { findListeners } from '../../env/real/platform/port-owners.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import { readLocalLayout } from './layout.js';
-import { findClusterDirectory, findListeners } from './listeners.js';
+import { findClusterDirectory } from './listeners.js';
 import { isLocalCluster } from './local-identity.js';
 import { markNodeRemoved } from './roster.js';
 

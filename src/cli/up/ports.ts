@@ -5,9 +5,10 @@ import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { parseAddress, splitAddress } from '../../base/network/address.js';
+import { findListeners } from '../../env/real/platform/port-owners.js';
 import { shortPath } from '../io.js';
 import { BASE_PORTS, type LayoutOptions, listRequiredAddresses } from './layout.js';
-import { describeListener, findClusterDirectory, findListeners } from './listeners.js';
+import { describeListener, findClusterDirectory } from './listeners.js';
 
 /** Distance between suggested base ports, which leaves room for the ports of any cluster. */
 const SUGGESTION_STEP = 10_000;

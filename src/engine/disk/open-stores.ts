@@ -23,7 +23,7 @@ export interface StoreOptions {
 
 interface SideStoreFactory {
   /** Throws when a package is not installed, or does not run on this machine. Absent: the engine needs none. */
-  readonly check?: (disk: Disk) => void;
+  readonly check?: () => void;
   readonly open: (options: StoreOptions) => SideStore;
 }
 
@@ -58,6 +58,6 @@ export function openCheckedStores(options: StoreOptions): DiskStore {
 }
 
 /** Throws when this installation cannot run the engine. */
-export function checkEngine(kind: EngineKind, disk: Disk): void {
-  if (isSideEngine(kind)) SIDE_STORES[kind].check?.(disk);
+export function checkEngine(kind: EngineKind): void {
+  if (isSideEngine(kind)) SIDE_STORES[kind].check?.();
 }

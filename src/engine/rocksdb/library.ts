@@ -4,7 +4,7 @@
  */
 import { createRequire } from 'node:module';
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
-import type { Disk } from '../../env/env.js';
+import { readProcessorFlags } from '../../env/real/platform/processor.js';
 import { findSystemErrorByText } from '../../env/system-errors.js';
 
 export interface RocksBatch {
@@ -54,17 +54,6 @@ const PACKAGE = '@nxtedition/rocksdb';
 const require = createRequire(import.meta.url);
 const requireLibrary = (): unknown => require('@nxtedition/rocksdb');
 
-/** Linux's description of the processor. */
-const PROCESSOR = '/proc/cpuinfo';
-
-/** An instruction that the processor lacks would end the process. The binary for x64 uses AVX2. */
-function checkProcessor(disk: Pick<Disk, 'exists' | 'read'>): void {
-  if (!disk.exists(PROCESSOR)) return;
-  const flags = /^flags\s*:(.*)$/m.exec(disk.read(PROCESSOR).toString())?.[1];
-  if (flags !== undefined && !flags.split(' ').includes('avx2'))
-    throw unsupported('the processor does not have AVX2');
-}
-
 function unsupported(reason: string, cause?: unknown): QuoinError {
   return new QuoinError('NOT_SUPPORTED', `the engine rocksdb does not run on this machine: ${reason}`, {
     cause,
@@ -73,8 +62,9 @@ function unsupported(reason: string, cause?: unknown): QuoinError {
 }
 
 /** Throws PACKAGE_MISSING when the package is not installed, and NOT_SUPPORTED when it has no binary for this machine. */
-export function loadRocksDb(disk: Pick<Disk, 'exists' | 'read'>, load = requireLibrary): Library {
-  checkProcessor(disk);
+export function loadRocksDb(load = requireLibrary, flags = readProcessorFlags()): Library {
+  // An instruction that the processor lacks would end the process. The binary for x64 uses AVX2.
+  if (flags?.includes('avx2') === false) throw unsupported('the processor does not have AVX2');
   try {
     return load() as Library;
   } catch (error) {

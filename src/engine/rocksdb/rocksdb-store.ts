@@ -97,7 +97,7 @@ export class RocksDbStore implements SideStore {
   applied = 0;
 
   constructor({ directory, clock, disk }: RocksDbStoreOptions) {
-    const { RocksLevel } = loadRocksDb(disk);
+    const { RocksLevel } = loadRocksDb();
     this.#directory = directory;
     this.#clock = clock;
     this.#disk = disk;

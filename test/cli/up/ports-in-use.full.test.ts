@@ -5,7 +5,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
-import { findListeners } from '../../../src/cli/up/listeners.js';
+import { findListeners } from '../../../src/env/real/platform/port-owners.js';
 import { createTestDirectory } from '../../support/test-directory.js';
 import { requireTools } from '../../support/tools.js';
 import { expectFailure, quoin } from '../memory-io.js';

@@ -13,7 +13,7 @@
  *
  * How busy the processors are is known on Linux only; elsewhere there is no delay.
  */
-import { readFileSync } from 'node:fs';
+import { type ProcessorTimes, readProcessorTimes } from '../../../env/real/platform/processor.js';
 
 /** Longest delay, since other work of the node waits too. */
 const MAX_SPACING_MS = 1;
@@ -32,12 +32,6 @@ export interface ThrottledClient {
   activeIn: number;
 }
 
-/** The cumulative times of all processors since boot, in any unit. */
-export interface ProcessorTimes {
-  readonly idle: number;
-  readonly total: number;
-}
-
 /** The operating system; tests replace it. */
 export interface SpacingHost {
   nowMs(): number;
@@ -49,21 +43,9 @@ export interface SpacingHost {
 
 const NEVER_WOKEN = new Int32Array(new SharedArrayBuffer(4));
 
-/** The first line of `/proc/stat`: user, nice, system, idle, waiting for disks, interrupts, soft interrupts, stolen. */
-function parseProcessorTimes(stat: string): ProcessorTimes {
-  const times = stat.slice(0, stat.indexOf('\n')).trim().split(/\s+/).slice(1, 9).map(Number);
-  return { idle: (times[3] ?? 0) + (times[4] ?? 0), total: times.reduce((sum, time) => sum + time, 0) };
-}
-
 const THIS_MACHINE: SpacingHost = {
   nowMs: () => performance.now(),
-  processorTimes: () => {
-    try {
-      return parseProcessorTimes(readFileSync('/proc/stat', 'latin1'));
-    } catch {
-      return undefined;
-    }
-  },
+  processorTimes: readProcessorTimes,
   rest: (durationMs) => {
     Atomics.wait(NEVER_WOKEN, 0, 0, durationMs);
   },

@@ -4,8 +4,9 @@ import { systemCode } from '../disk-errors.js';
 import { readBootId } from './boot-id.js';
 import { mayHaveProcessFiles } from './system.js';
 
-/** Positions of fields in `/proc/PID/stat`, counted after the command name: state (field 3) and start time (field 22). */
+/** Positions of fields in `/proc/PID/stat`, counted after the command name: state (field 3), session (field 6) and start time (field 22). */
 const STATE = 0;
+const SESSION = 3;
 const START = 19;
 
 function checkProcessFiles(): void {
@@ -26,6 +27,15 @@ export function readProcessStart(pid: number): string {
     return `${readBootId()}/${readProcessStat(pid)[START] ?? ''}`;
   } catch {
     return '';
+  }
+}
+
+/** Returns the id of this process's session, or undefined if the system does not report it. */
+export function readSessionId(): number | undefined {
+  try {
+    return Number(readProcessStat(process.pid)[SESSION]);
+  } catch {
+    return undefined;
   }
 }
 
