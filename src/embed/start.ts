@@ -2,12 +2,13 @@
 import { relative, resolve } from 'node:path';
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { splitAddress } from '../base/network/address.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { checkStoreDirectory } from './directory-path.js';
 import { type EmbeddedNode, WorkerNode } from './embedded-node.js';
 import { isEphemeral, newEphemeralId } from './ephemeral.js';
 import type { NodeSettings } from './node-settings.js';
-import { freePorts, START_ATTEMPTS } from './ports.js';
+import { freePorts, isFree, START_ATTEMPTS } from './ports.js';
 import { withEarlyWorker } from './start-worker.js';
 import { TemporaryDirectory } from './temporary-directory.js';
 
@@ -86,14 +87,12 @@ export async function startOnFreePorts(
     try {
       return await start(bound);
     } catch (error) {
-      const chosen = Object.values(bound.listen).filter((address) => !given.includes(address));
+      const hasChosen = Object.values(bound.listen).some((address) => !given.includes(address));
       const isTaken = error instanceof QuoinError && error.code === 'ADDRESS_IN_USE';
-      if (
-        !isTaken ||
-        attempt === START_ATTEMPTS ||
-        !chosen.some((address) => error.message.includes(address))
-      )
-        throw error;
+      if (!isTaken || !hasChosen || attempt === START_ATTEMPTS) throw error;
+      // New ports do not help if one that the program has named is taken.
+      const named = Object.values(bound.listen).filter((address) => given.includes(address));
+      for (const address of named) if (!(await isFree(splitAddress(address).port))) throw error;
     }
   }
 }

@@ -103,6 +103,9 @@ export function findRootSystemError(error: unknown): SystemError | undefined {
   return error instanceof QuoinError ? undefined : findSystemErrorByText(error.message);
 }
 
+/** The failure of a sync, which may have any code. */
+export class SyncError extends QuoinError {}
+
 /**
  * Returns whether the failed write may be retried later. Does not apply to reads, nor to a sync: it is unknown which data a
  * failed sync has dropped.
@@ -110,7 +113,7 @@ export function findRootSystemError(error: unknown): SystemError | undefined {
 export function isTransientDiskError(error: unknown): error is QuoinError {
   if (!(error instanceof QuoinError)) return false;
   // A retry would find its new directory in place, and skip the sync of that name.
-  if (isOutOfDescriptors(error)) return !error.message.startsWith('cannot sync');
+  if (isOutOfDescriptors(error)) return !(error instanceof SyncError);
   return (
     error.code === 'DISK_FULL' ||
     (error.code === 'DISK_FAILED' && findSystemError(error.cause)?.isTransient === true)

@@ -6,7 +6,6 @@ import { diskKey } from '../../src/engine/disk/record-codec.js';
 import { canRecoverFromError, loadRocksDb } from '../../src/engine/rocksdb/library.js';
 import { avoidWriteStall } from '../../src/engine/rocksdb/write-stall.js';
 import { RealClock } from '../../src/env/real/clock.js';
-import { RealDisk } from '../../src/env/real/disk.js';
 import { testDiskStore } from './support/disk-store-conformance.js';
 import { commit, contents, writeOf } from './support/disk-writes.js';
 import { removeDirectory, temporaryDirectory } from './support/lmdb.js';

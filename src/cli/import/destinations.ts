@@ -129,10 +129,6 @@ export function ignoreMissingBucket(error: unknown): undefined {
   throw error;
 }
 
-export function describeMissingBucket(database: number): string {
-  return `of database ${database}, for which there is no bucket`;
-}
-
 /** Returns why a bucket cannot hold a key with this name and type, in words that complete "3 keys …". */
 export function checkKeyType(key: Buffer, isString: boolean, destination: Destination): string | undefined {
   if (key.length > LIMITS.maxKeyBytes) return `with a name of more than ${LIMITS.maxKeyBytes} bytes`;

@@ -23,7 +23,6 @@ import { UnsupportedKeys } from '../redis/report.js';
 import { RedisServer } from '../redis/servers.js';
 import { LiveComparison } from './comparison.js';
 import { checkSlots, inspectSnapshots, withLinks } from './copy.js';
-import { describeMissingBucket } from './destinations.js';
 import { ExpiringKeys } from './expiring-keys.js';
 import { StreamFollower } from './follower.js';
 import type { CopyResult, ImportJob } from './job.js';
@@ -279,7 +278,7 @@ async function copyDifferences(
     const destination = (await targets.claim(database))?.destination;
     for await (const differing of comparison.compareDatabase(database)) {
       if (destination === undefined) {
-        for (const { key } of differing) unsupported.add(describeMissingBucket(database), key);
+        for (const { key } of differing) unsupported.addWithoutBucket(database, key);
         continue;
       }
       for (const [index, master] of comparison.masters.entries()) {

@@ -13,7 +13,6 @@ import { ANY_DATABASE, asArray, type Connection, ignoreTransient } from '../redi
 import { KeyReader, parsePosition, type ReplicationPosition } from '../redis/key-reader.js';
 import { FullSyncNeeded, type ReplicationLink } from '../redis/replication-link.js';
 import { UnsupportedKeys } from '../redis/report.js';
-import { describeMissingBucket } from './destinations.js';
 import type { ExpiringKeys } from './expiring-keys.js';
 import { GroupCounters } from './group-counters.js';
 import type { ImportJob } from './job.js';
@@ -191,10 +190,10 @@ export class StreamFollower {
     const { job, targets } = this.#options;
     const bucket = await targets.claim(database);
     if (bucket !== undefined) return bucket;
-    if (job.skipsUnsupported) job.warn(`leaving out the keys ${describeMissingBucket(database)}`);
+    if (job.skipsUnsupported) job.warn(`leaving out the keys of database ${database}, for which there is no bucket`);
     else {
       const unsupported = new UnsupportedKeys();
-      for (const key of keys) unsupported.add(describeMissingBucket(database), key);
+      for (const key of keys) unsupported.addWithoutBucket(database, key);
       unsupported.enforce(job, NO_LONGER_FOLLOWED);
     }
     return undefined;

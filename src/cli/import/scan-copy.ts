@@ -11,7 +11,7 @@ import type { KeyWriter } from '../redis/key-writer.js';
 import { UnsupportedKeys } from '../redis/report.js';
 import type { RedisServer } from '../redis/servers.js';
 import { KeySummary } from '../redis/target-checks.js';
-import { checkImportableKey, checkKeyType, type Destination, describeMissingBucket } from './destinations.js';
+import { checkImportableKey, checkKeyType, type Destination } from './destinations.js';
 import { CopyResult, type ImportJob, type PreparedCopy } from './job.js';
 import { listSourceDatabases } from './source-databases.js';
 
@@ -61,8 +61,7 @@ export async function prepareScanCopy(job: ImportJob, source: RedisServer): Prom
           databases.set(database, summary);
         }
         for await (const keys of reader.scan(String(database))) {
-          if (part === undefined)
-            for (const key of keys) unsupported.add(describeMissingBucket(database), key);
+          if (part === undefined) for (const key of keys) unsupported.addWithoutBucket(database, key);
           else await inspectKeys(part, keys, summary, unsupported);
           amounts.keys += keys.length;
           amounts.show(undefined);

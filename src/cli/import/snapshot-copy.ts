@@ -11,7 +11,7 @@ import { KeyReader } from '../redis/key-reader.js';
 import type { KeyWriter } from '../redis/key-writer.js';
 import { UnsupportedKeys } from '../redis/report.js';
 import { KeySummary } from '../redis/target-checks.js';
-import { checkImportableKey, type Destination, describeMissingBucket } from './destinations.js';
+import { checkImportableKey, type Destination } from './destinations.js';
 import type { ExpiringKeys } from './expiring-keys.js';
 import { CopyResult, type ImportJob, type PreparedCopy } from './job.js';
 
@@ -109,9 +109,8 @@ export class SnapshotCopy implements PreparedCopy {
 
   #inspectKey(key: RdbKey, database: number, destination: Destination | undefined): void {
     this.keyCount++;
-    const reason =
-      destination === undefined ? describeMissingBucket(database) : checkImportableKey(key, destination);
-    if (reason === undefined) {
+    const reason = destination && checkImportableKey(key, destination);
+    if (destination !== undefined && reason === undefined) {
       const { value, expiresAtMs } = key;
       const summary = this.databases.get(database) ?? new KeySummary();
       this.databases.set(database, summary);
@@ -123,7 +122,8 @@ export class SnapshotCopy implements PreparedCopy {
         expiresAtMs === 0,
       );
     } else if (!hasExpired(key)) {
-      this.#unsupported.add(reason, key.key);
+      if (reason === undefined) this.#unsupported.addWithoutBucket(database, key.key);
+      else this.#unsupported.add(reason, key.key);
       if (key.value.type === 'chunked') this.#rejected.add(`${database}:${key.key.toString('latin1')}`);
     }
   }

@@ -28,6 +28,7 @@ export interface SkipPolicy {
 /** Counts the keys that cannot be copied, by the reason. */
 export class UnsupportedKeys {
   count = 0;
+  #lacksBucket = false;
   readonly #byReason = new Map<string, { count: number; readonly example: string }>();
 
   /** `reason` completes "3 keys …". */
@@ -38,6 +39,11 @@ export class UnsupportedKeys {
     this.count++;
   }
 
+  addWithoutBucket(database: number, key: Buffer): void {
+    this.#lacksBucket = true;
+    this.add(`of database ${database}, for which there is no bucket`, key);
+  }
+
   /** Warns of the keys, or throws if they may not be left out. `outcome` says what has been written so far. */
   enforce(policy: SkipPolicy, outcome: string): void {
     const reasons = [...this.#byReason].map(
@@ -46,11 +52,10 @@ export class UnsupportedKeys {
     );
     if (policy.skipsUnsupported) for (const reason of reasons) policy.warn(`leaving out ${reason}`);
     else if (reasons.length > 0) {
-      const needsBucket = reasons.some((reason) => reason.includes('bucket'));
       const buckets =
         'Name a bucket for each database with --bucket DATABASE=NAME, or start a cluster with quoin up --preset redis. ';
       throw new QuoinError('NOT_SUPPORTED', `cannot import ${reasons.join(', ')}; ${outcome}`, {
-        remedy: `${needsBucket ? buckets : ''}With --skip-unsupported these keys are left out.`,
+        remedy: `${this.#lacksBucket ? buckets : ''}With --skip-unsupported these keys are left out.`,
       });
     }
   }

@@ -1,6 +1,6 @@
 /** Turns errors of the file system into Quoin's errors, which name path and cause. */
 import { QuoinError } from '../../base/errors.js';
-import { findSystemError } from '../system-errors.js';
+import { findSystemError, SyncError } from '../system-errors.js';
 
 /** The system's error code ('ENOENT', ...), or '' when the error has none. */
 export function systemCode(error: unknown): string {
@@ -16,5 +16,6 @@ export function diskError(error: unknown, action: string, path: string): QuoinEr
   const name = found?.name ?? systemCode(error);
   const code = found?.code ?? 'DISK_FAILED';
   const suffix = code === 'DISK_FULL' || name === '' ? '' : ` (${name})`;
-  return new QuoinError(code, `cannot ${action} ${path}: ${reason}${suffix}`, { cause: error });
+  const Failure = action === 'sync' || action === 'sync directory' ? SyncError : QuoinError;
+  return new Failure(code, `cannot ${action} ${path}: ${reason}${suffix}`, { cause: error });
 }
