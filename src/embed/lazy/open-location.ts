@@ -103,7 +103,7 @@ function resolveDirectory(path: string): string {
 
 /** A new store at the path would split the application's data, and be in the way when the directory is put back. */
 function checkNotMovedAway(path: string): void {
-  if (!existsSync(path) && listOpenHandles(path).some(({ ownStore }) => ownStore?.compare() === 'away'))
+  if (!existsSync(path) && listOpenHandles(path).some(({ identity }) => identity?.compare() === 'away'))
     throw new QuoinError('DIRECTORY_LOST', `${path} was moved away while this process had it open`, {
       remedy: 'Put the directory back, or restart the process to begin with an empty store.',
     });

@@ -4,13 +4,13 @@
  *
  * The table is kept on `process`, like that of `shared-nodes.ts`.
  */
-import type { OwnStore } from './own-store.js';
+import type { StoreIdentity } from './store-identity.js';
 
 const TABLE = Symbol.for('quoin.open-handles');
 
 export interface OpenHandle {
-  /** An attached process has none. */
-  readonly ownStore?: OwnStore;
+  /** Only a handle that runs its node in this process has it. */
+  readonly identity?: StoreIdentity;
   retireIfFailed(): void;
 }
 

@@ -19,7 +19,7 @@ import type { OpenedStore, StoreBackend } from '../directory-store.js';
 import type { WorkerNode } from '../embedded-node.js';
 import { hasSharedNode, type NodeReference } from '../shared-nodes.js';
 import { listOpenHandles, type OpenHandle, registerHandle } from './open-handles.js';
-import { OwnStore } from './own-store.js';
+import { StoreIdentity } from './store-identity.js';
 
 const FIRST_PAUSE_MS = 250;
 const MAX_PAUSE_MS = 5000;
@@ -54,7 +54,7 @@ function isRestartable(error: Error): boolean {
 }
 
 export class Restarter implements StoreBackend, OpenHandle {
-  readonly ownStore: OwnStore;
+  readonly identity: StoreIdentity;
   readonly isShared: boolean;
   attached: OpenedStore | undefined;
   readonly #options: RestarterOptions;
@@ -75,7 +75,8 @@ export class Restarter implements StoreBackend, OpenHandle {
     this.#options = options;
     this.isShared = options.isShared;
     this.#directory = reference.node.dataDir;
-    this.ownStore = new OwnStore(this.#directory);
+    this.identity = new StoreIdentity(this.#directory);
+    this.identity.noteRunning();
     this.#unregister = registerHandle(this.#directory, this);
     this.#watchNode();
   }
@@ -100,9 +101,9 @@ export class Restarter implements StoreBackend, OpenHandle {
   }
 
   retireIfFailed(): void {
-    if (this.attached !== undefined || (this.node.running && !this.ownStore.hasLostLock)) return;
+    if (this.attached !== undefined || (this.node.running && !this.identity.hasLostLock)) return;
     this.#ending.abort();
-    const code = this.node.loss !== undefined || this.ownStore.hasLostLock ? 'DIRECTORY_LOST' : 'CLOSED';
+    const code = this.node.loss !== undefined || this.identity.hasLostLock ? 'DIRECTORY_LOST' : 'CLOSED';
     this.#retiring.abort(new QuoinError(code, 'the store has failed, and was opened again'));
   }
 
@@ -114,7 +115,7 @@ export class Restarter implements StoreBackend, OpenHandle {
     // Without a restart the node must begin to stop within this call.
     if (this.#restarting !== undefined) await this.#restarting;
     await (this.attached?.close() ?? this.#reference.release());
-    this.ownStore.release();
+    this.identity.release();
   }
 
   #watchNode(): void {
@@ -122,7 +123,7 @@ export class Restarter implements StoreBackend, OpenHandle {
     void this.node.ended.then((failure) => {
       if (failure === undefined || !isRestartable(failure) || this.#ending.signal.aborted) return;
       if (realPerformance.now() - startedAtMs >= STABLE_MS) this.#pauseMs = FIRST_PAUSE_MS;
-      this.ownStore.noteEnded();
+      this.identity.noteEnded();
       this.#restarting = this.#restart();
     });
   }
@@ -150,15 +151,15 @@ export class Restarter implements StoreBackend, OpenHandle {
 
   #mayReopen(): boolean {
     if (probeDescriptors(MIN_FREE_DESCRIPTORS) === undefined || !this.#isStoreAvailable()) return false;
-    if (!hasSharedNode(this.#directory)) this.ownStore.freeOwnLock();
+    if (!hasSharedNode(this.#directory)) this.identity.freeOwnLock();
     return true;
   }
 
   /** Gives up if the store can never be available again. */
   #isStoreAvailable(): boolean {
-    const state = this.ownStore.compare();
+    const state = this.identity.compare();
     if (state === 'away') return false;
-    const lockUse = state === 'gone' ? undefined : this.ownStore.findOtherLockUse();
+    const lockUse = state === 'gone' ? undefined : this.identity.findOtherLockUse();
     const hasSuccessor = lockUse === '' || (!this.isShared && (state === 'used' || lockUse === 'shared'));
     if (state !== 'gone' && !hasSuccessor) return true;
     const change = hasSuccessor ? 'was taken over by another process' : 'was removed or replaced';
@@ -179,7 +180,7 @@ export class Restarter implements StoreBackend, OpenHandle {
     if (!this.#isStoreAvailable())
       throw new QuoinError('DIRECTORY_LOST', `${this.#directory} has changed again`);
     // The other handles of this process must not take this node for a successor.
-    const listStores = () => listOpenHandles(this.#directory).flatMap(({ ownStore }) => ownStore ?? []);
+    const listStores = () => listOpenHandles(this.#directory).flatMap(({ identity }) => identity ?? []);
     for (const store of listStores()) store.noteLocked(lock);
     try {
       return await this.#options.start(lock, this.#closing.signal);
@@ -203,7 +204,7 @@ export class Restarter implements StoreBackend, OpenHandle {
     if (!isWanted) throw new QuoinError('DIRECTORY_LOST', `${this.#directory} has changed again`);
     if (isOwner) {
       this.#reference = reopened;
-      this.ownStore.noteRunning();
+      this.identity.noteRunning();
       this.#watchNode();
     } else this.attached = reopened;
     warn(`the store in ${this.#directory} serves again`);

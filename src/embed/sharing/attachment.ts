@@ -4,7 +4,8 @@
  *
  * Invariants:
  * - the lock is taken before a node's thread starts, so that only one of many processes pays for a thread;
- * - the lock is released only after that thread has ended.
+ * - the lock is released only after that thread has ended;
+ * - only the store that was opened is served. One that is put back is accepted again, unless the program has called `open` meanwhile.
  */
 import { connect, type Socket } from 'node:net';
 import { asError, QuoinError } from '../../base/errors.js';
@@ -24,9 +25,9 @@ import { diskError, systemCode } from '../../env/real/disk-errors.js';
 import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
 import { type LocalEndpoint, openLocalEndpoint } from '../../env/real/platform/local-endpoint.js';
 import type { WorkerNode } from '../embedded-node.js';
-import { registerHandle } from '../restart/open-handles.js';
+import { type OpenHandle, registerHandle } from '../restart/open-handles.js';
+import { StoreIdentity } from '../restart/store-identity.js';
 import { hasSharedNode, type NodeReference, referenceNode, startHoldingLock } from '../shared-nodes.js';
-import { PinnedStore } from './pinned-store.js';
 
 /** The node sends this back. A PING would show a process of 0.9, and keep the level (`api/shared-directory.ts`). */
 const GREETING = '$8\r\nattached\r\n';
@@ -83,7 +84,7 @@ function ping(route: SocketRoute, timeoutMs: number, signal: AbortSignal): Promi
   });
 }
 
-export class Attachment {
+export class Attachment implements OpenHandle {
   readonly #options: AttachmentOptions;
   readonly #endpoint: LocalEndpoint;
   readonly #closing = new AbortController();
@@ -92,7 +93,9 @@ export class Attachment {
   #reference: NodeReference | undefined;
   /** Resolves once the socket is served. It is undefined after a failure, so that the next call tries again. */
   #served: Promise<void> | undefined = Promise.resolve();
-  #store: PinnedStore | undefined;
+  #store: StoreIdentity | undefined;
+  #isLost = false;
+  #isRetired = false;
   #unregister: (() => void) | undefined;
   #lastFailure: string | undefined;
   #closed: Promise<void> | undefined;
@@ -111,8 +114,9 @@ export class Attachment {
     const attachment = new Attachment(options);
     try {
       await attachment.#findOwner(0);
-      attachment.#store = new PinnedStore(options.directory);
-      attachment.#unregister = registerHandle(options.directory, attachment.#store);
+      attachment.#store = new StoreIdentity(options.directory);
+      if (attachment.#store.openFailure !== undefined) throw attachment.#store.openFailure;
+      attachment.#unregister = registerHandle(options.directory, attachment);
       return attachment;
     } catch (error) {
       await attachment.close();
@@ -131,6 +135,18 @@ export class Attachment {
     await unlessAborted(this.#served ?? this.#replaceOwner(), signal);
     return this.#endpoint.route;
   };
+
+  retireIfFailed(): void {
+    this.#isRetired ||= this.#isLost || this.#store?.isLost === true;
+  }
+
+  /** An attached process holds no lock, and would otherwise take a new store at the same path for its own, or create one. */
+  #checkStore(): void {
+    const { directory } = this.#options;
+    this.#isLost = this.#isRetired || this.#store?.isLost === true;
+    if (this.#isLost)
+      throw new QuoinError('DIRECTORY_LOST', `${directory} was removed or replaced while it was open`);
+  }
 
   close(): Promise<void> {
     this.#closed ??= this.#release();
@@ -157,7 +173,7 @@ export class Attachment {
       (cause: unknown) => {
         this.#served = undefined;
         // No other process can serve a store that is not at its path.
-        this.#store?.check();
+        this.#checkStore();
         const { code, remedy } =
           cause instanceof QuoinError ? cause : { code: 'INTERNAL', remedy: undefined };
         const message = `this process cannot take ${directory} over: ${code}: ${asError(cause).message}`;
@@ -187,7 +203,7 @@ export class Attachment {
     let changedAtMs = startedAtMs;
     let triedAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
-      this.#store?.check();
+      this.#checkStore();
       if (hasSharedNode(directory) && (await this.#tryOwning())) return;
       const failure = await this.#tryAttaching();
       if (failure === undefined || signal.aborted) return;
@@ -253,7 +269,7 @@ export class Attachment {
       );
     return await startHoldingLock(lock, (held) => {
       // The path may have changed during the wait for the lock.
-      this.#store?.check();
+      this.#checkStore();
       return this.#options.start(held);
     });
   }
