@@ -85,7 +85,7 @@ const PUBLIC_FILES = {
   config: 'buckets document index parse placeholders schema secret-text types units variable-settings',
   recovery: `
     collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space
-    compactor disk-space-monitor pending-deletions) log-repair/(log-repair lost-records small-files uncut-log)
+    compactor disk-space-monitor pending-deletions tidier) log-repair/(log-repair lost-records small-files uncut-log)
     mirror/(mirror store-copy)`,
   services: `
     backup/(format index set-aside-directory) blocking/(wait waits) levels/(cluster-level level-gate peer-releases) pubsub/(channels

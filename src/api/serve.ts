@@ -263,7 +263,7 @@ export async function serveNode(
   ];
   const stopCollecting = collectWhenQuiet(() => node.status.counters().memoryBytes);
   const stopGuarding = guardMemory(node, memoryBytes, logger);
-  const servers: { close(): Promise<void> }[] = [];
+  const servers: { close(): Promise<void>; hasAttachments?(): boolean }[] = [];
   const early = waiting?.take() ?? [];
   const earlyHttp: Socket[] = [];
   const close = async (): Promise<void> => {
@@ -272,10 +272,11 @@ export async function serveNode(
     security?.close();
     // The node's timers do not keep the process alive, and its last checkpoint may wait for one when all sockets are closed.
     const keepAlive = setInterval(() => {}, 1000);
+    const isAwaited = servers.some((server) => server.hasAttachments?.() === true);
     try {
       await Promise.all([...servers.map((server) => server.close()), env.network.drainClients()]);
     } finally {
-      await node.stop().finally(() => {
+      await node.stop({ isAwaited }).finally(() => {
         clearInterval(keepAlive);
         stopGuarding();
       });

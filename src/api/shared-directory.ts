@@ -10,12 +10,14 @@ type ServerOptions = Omit<RespServerOptions & HttpServerOptions, 'address'>;
 
 interface LocalServers {
   readonly accept: (socket: Socket) => void;
+  readonly hasAttachments: () => boolean;
   readonly close: () => Promise<void>;
 }
 
-/** An attached process of 0.9 keeps a connection on which it has sent one PING. Later releases send ECHO. */
-function isEarlierAttachment({ commandsProcessed, lastCommand }: ClientSession): boolean {
-  return commandsProcessed === 1 && lastCommand?.name === 'ping';
+/** An attached process keeps a connection on which it has sent one ECHO, or one PING if it runs 0.9. */
+function findGreeting({ commandsProcessed, lastCommand }: ClientSession): 'echo' | 'ping' | undefined {
+  const name = commandsProcessed === 1 ? lastCommand?.name : undefined;
+  return name === 'echo' || name === 'ping' ? name : undefined;
 }
 
 async function loadServers(options: ServerOptions): Promise<LocalServers> {
@@ -25,10 +27,12 @@ async function loadServers(options: ServerOptions): Promise<LocalServers> {
     ...options,
     resp: { run: (request) => resp.run(request), slowLog: resp.state.slowLog },
   });
-  // Such a process could not take over a directory of a higher level.
-  options.node.admin.level.keepWhile(() => resp.state.sessions.values().some(isEarlierAttachment));
+  const listGreetings = () => resp.state.sessions.values().map(findGreeting);
+  // A process of 0.9 could not take over a directory of a higher level.
+  options.node.admin.level.keepWhile(() => listGreetings().some((name) => name === 'ping'));
   return {
     accept: (socket) => resp.accept(socket),
+    hasAttachments: () => listGreetings().some((name) => name !== undefined),
     close: async () => {
       await Promise.all([resp.closeConnections(), http.close()]);
     },
@@ -51,7 +55,11 @@ export function createSharedServers(options: ServerOptions): LocalServers & { re
       // An update of the package may have removed the code since the start.
       const reason = asError(error).message;
       options.logger?.error({ reason }, 'other processes and channels cannot be served until a restart');
-      return { accept: (socket) => void socket.destroy(), close: async () => {} };
+      return {
+        accept: (socket) => void socket.destroy(),
+        hasAttachments: () => false,
+        close: async () => {},
+      };
     });
     serveWaiting();
   };
@@ -63,6 +71,7 @@ export function createSharedServers(options: ServerOptions): LocalServers & { re
       loading ??= load();
       serveWaiting();
     },
+    hasAttachments: () => waiting.size > 0 || servers?.hasAttachments() === true,
     admit: () => {
       isAdmitting = true;
       serveWaiting();

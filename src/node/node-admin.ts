@@ -1,7 +1,6 @@
 /** Collects the parts of a node that change its cluster. */
 
 import { QuoinError } from '../base/errors.js';
-import { Compactor } from '../recovery/disk-space/compactor.js';
 import type { TopologyName } from '../topology/names.js';
 import type { ShardAdministration } from '../topology/topology.js';
 import { waitUntilHandedOver } from './cleaning.js';
@@ -62,7 +61,7 @@ export function createAdminApi(
     failovers,
     backups,
     level: clusterLevel,
-    compactor: new Compactor(parts),
+    compactor: parts.compactor,
     discardKeptCopy: (acceptsLoss) => parts.setAside.kept.discard(acceptsLoss),
     clean: () => waitUntilHandedOver(parts),
   };

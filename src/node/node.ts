@@ -10,7 +10,7 @@ import { DataService } from './node-data.js';
 import { StatusService } from './node-status.js';
 import type { NodeResources } from './parts.js';
 import { ClientTraffic } from './statistics/client-traffic.js';
-import type { AdminApi, DataApi, NodeServer, StatusApi } from './types.js';
+import type { AdminApi, DataApi, NodeServer, StatusApi, StopOptions } from './types.js';
 
 export class Node implements NodeServer {
   readonly id: NodeId;
@@ -52,7 +52,7 @@ export class Node implements NodeServer {
     this.#lifecycle.fail(cause);
   }
 
-  stop(): Promise<void> {
-    return this.#lifecycle.stop();
+  stop(options?: StopOptions): Promise<void> {
+    return this.#lifecycle.stop(options);
   }
 }

@@ -25,9 +25,11 @@ import { CollectionScrubber } from '../recovery/collection-scrubber.js';
 import { DamageLog } from '../recovery/damage-log.js';
 import { DamageMonitor } from '../recovery/damage-monitor.js';
 import { ClusterDiskSpace } from '../recovery/disk-space/cluster-disk-space.js';
+import { Compactor } from '../recovery/disk-space/compactor.js';
 import type { DiskSpaceMonitor } from '../recovery/disk-space/disk-space-monitor.js';
+import { Tidier } from '../recovery/disk-space/tidier.js';
 import type { DirectoryMirror } from '../recovery/mirror/mirror.js';
-import { Scrubber } from '../recovery/scrubber.js';
+import { Scrubber, type ScrubberOptions } from '../recovery/scrubber.js';
 import { BusyNotices } from '../replication/busy-notices.js';
 import { Checkpointer } from '../replication/checkpointer.js';
 import { ClientClock } from '../replication/client-clock.js';
@@ -146,6 +148,8 @@ export class NodeParts {
   readonly damageLog: DamageLog;
   readonly router: Router;
   readonly scrubber: Scrubber;
+  readonly compactor: Compactor;
+  readonly tidier: Tidier;
   readonly damage: DamageMonitor;
   readonly rebalancer: Rebalancer;
   readonly backups: Backups;
@@ -391,20 +395,24 @@ export class NodeParts {
     this.leaderGossip = new LeaderGossip(this, cluster.topology === 'managed');
     this.watches = new Watches(this);
     this.waits = new Waits(this);
+    const onDamaged: ScrubberOptions['onDamaged'] = (table, slot, error, isLost) => {
+      logger.error(
+        { table, slot, error: error.message },
+        'a slot is damaged on the disk, and reads of it may fail until it is repaired: check the disk for faults',
+      );
+      const bucketId = parseBucketId(table);
+      if (isLost && bucketId !== undefined) this.logs.repairSlot(bucketId, slot);
+    };
+    const collections = new CollectionScrubber(this);
     this.scrubber = new Scrubber({
       clock,
       engines,
       intervalMs: storage.scrubIntervalMs,
-      collections: new CollectionScrubber(this),
-      onDamaged: (table, slot, error, isLost) => {
-        logger.error(
-          { table, slot, error: error.message },
-          'a slot is damaged on the disk, and reads of it may fail until it is repaired: check the disk for faults',
-        );
-        const bucketId = parseBucketId(table);
-        if (isLost && bucketId !== undefined) this.logs.repairSlot(bucketId, slot);
-      },
+      collections,
+      onDamaged,
     });
+    this.compactor = new Compactor(this);
+    this.tidier = new Tidier({ ...this, log, onDamaged, intervalMs: storage.checkpointIntervalMs });
     this.damage = new DamageMonitor(this);
     this.rollbackCheck = new RollbackCheck({
       ...this,

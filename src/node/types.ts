@@ -111,7 +111,7 @@ export interface NodeServer {
   readonly data: DataApi;
   readonly admin: AdminApi;
   readonly status: StatusApi;
-  stop(): Promise<void>;
+  stop(options?: StopOptions): Promise<void>;
 }
 
 /** Serves clients' requests: commands, watches and publish/subscribe. */
@@ -322,4 +322,9 @@ export interface StatusApi {
   getPeerStart(node: NodeDescription): number | undefined;
   /** Returns the digest of a slot in this node's replica (for tests and `DEBUG`). */
   digestOfSlot(slot: number): number;
+}
+
+export interface StopOptions {
+  /** Other processes wait to take the directory over, so the node does not tidy it up. */
+  readonly isAwaited?: boolean;
 }

@@ -6,7 +6,7 @@
  * records that have vanished from the disk or reappeared. A slot that is read in several batches is compared only if it has the
  * same digest at each of them. The keys of collections are passed on, to have their counts checked (`collection-scrubber.ts`).
  *
- * Invariant: the scrubber uses at most `SHARE` of the event loop's time, even if a round takes very long.
+ * Invariant: the scrubber uses at most its share of the event loop's time, even if a round takes very long.
  */
 import { QuoinError } from '../base/errors.js';
 import { isElementsBucket } from '../base/key-mapping.js';
@@ -41,7 +41,10 @@ export interface ScrubberOptions {
    * of it in memory.
    */
   readonly onDamaged: (table: string, slot: number, error: Error, isLost: boolean) => void;
-  readonly collections: {
+  /** Default: `SHARE`. */
+  readonly share?: number;
+  /** Absent: the counts of collections are not checked. */
+  readonly collections?: {
     /** True while the checker cannot accept more keys. */
     readonly isBusy: boolean;
     check(bucketId: number, key: Buffer): void;
@@ -70,7 +73,7 @@ export class Scrubber {
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
-    this.#budget = new TimeBudget(options.clock, SHARE);
+    this.#budget = new TimeBudget(options.clock, options.share ?? SHARE);
     this.#nextRoundMs = options.clock.monotonicMs() + options.intervalMs * FIRST_ROUND_SHARE;
   }
 
@@ -89,18 +92,30 @@ export class Scrubber {
       this.#nextRoundMs = nowMs + intervalMs;
       this.#tables = [...engines.storedTables().keys()];
     }
-    if (collections.isBusy) {
+    if (collections?.isBusy === true) {
       this.#nextStepMs = nowMs + BUSY_PAUSE_MS;
       return;
     }
     this.#budget.run(() => {
       if (this.#unchecked.length === 0) this.#step();
-      while (this.#unchecked.length > 0 && !collections.isBusy && this.#budget.hasTime()) {
+      while (this.#unchecked.length > 0 && collections?.isBusy === false && this.#budget.hasTime()) {
         const { bucketId, key } = this.#unchecked.pop()!;
         collections.check(bucketId, key);
       }
     });
     this.#nextStepMs = this.#budget.nextDueMs;
+  }
+
+  /** Reads a whole round, and yields before each short step. It takes the place of `tick`. */
+  *readAll(): Generator<void> {
+    this.#tables = [...this.#options.engines.storedTables().keys()];
+    while (this.#tables.length > 0) {
+      yield;
+      this.#budget.run(() => {
+        do this.#step();
+        while (this.#tables.length > 0 && this.#budget.hasTime());
+      });
+    }
   }
 
   #step(): void {
@@ -140,6 +155,7 @@ export class Scrubber {
 
   /** Reads the next batch of the current slot. Returns true at the end of the slot. */
   #read({ engine, disk }: HostedTable, bucketId: number | undefined): boolean {
+    const checksCollections = bucketId !== undefined && this.#options.collections !== undefined;
     let left = BATCH_BYTES;
     let lastKeyHash = -1;
     let isWhole = true;
@@ -155,7 +171,7 @@ export class Scrubber {
         }
         lastKeyHash = keyHash;
         if (bucketId !== undefined && isTruncatedKey(bucketId, keyHash, key)) this.#hasTruncatedKey = true;
-        if (bucketId !== undefined && !isElementsBucket(bucketId) && isMarked(value))
+        if (checksCollections && !isElementsBucket(bucketId) && isMarked(value))
           this.#unchecked.push({ bucketId, key: Buffer.from(key) });
         left -= key.length + value.length;
         this.scrubbedBytes += key.length + value.length;

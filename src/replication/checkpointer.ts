@@ -59,8 +59,11 @@ export interface Checkpointed {
   isDue?(nowMs: number): boolean;
   /** Returns the note for the current state. */
   note(): GroupNote;
-  /** Called when the state up to this index is durable. Returns the highest index whose log entries are no longer needed. */
-  checkpointed(note: GroupNote): number;
+  /**
+   * Called when the state up to this index is durable. Returns the highest index whose log entries are no longer needed. The state
+   * up to `readBackIndex` has also been read back intact.
+   */
+  checkpointed(note: GroupNote, readBackIndex: number): number;
 }
 
 /** A part of the node that has its own replicas. */
@@ -114,6 +117,10 @@ export class Checkpointer {
   readonly #stall = new StallWatch();
   /** The number of checkpoints that have become durable since the start. */
   completedCount = 0;
+  /** The applied indexes of the last durable checkpoint, by the number of their log. */
+  durableIndexes: ReadonlyMap<number, number> = new Map();
+  /** The `durableIndexes` of a checkpoint that has been read back intact. They hold for the next checkpoint that ends. */
+  readBackIndexes: ReadonlyMap<number, number> = new Map();
   /**
    * Writes wait once this much has been applied during a checkpoint. The monitor of the disk sets it: deletions are never rejected, and
    * their log would otherwise take the space that their checkpoint needs.
@@ -372,8 +379,13 @@ export class Checkpointer {
           return;
         }
         this.completedCount++;
+        const { readBackIndexes } = this;
+        this.readBackIndexes = new Map();
+        this.durableIndexes = new Map(
+          taken.map(({ replica, note }) => [replica.logNumber, note.appliedIndex]),
+        );
         for (const { replica, note } of taken) {
-          const unneededTo = replica.checkpointed(note);
+          const unneededTo = replica.checkpointed(note, readBackIndexes.get(replica.logNumber) ?? 0);
           const compactTo =
             this.#mirror?.limit(replica.logNumber, note.appliedIndex, unneededTo) ?? unneededTo;
           if (compactTo > 0) this.#log.compact(replica.logNumber, compactTo);

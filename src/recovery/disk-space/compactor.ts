@@ -1,4 +1,4 @@
-/** Compacts the store of a serving node when an operator asks for it, and keeps the outcome, since that can take longer than any request. */
+/** Compacts the store of a serving node when an operator or `tidier.ts` asks for it, and keeps the outcome, since that can take longer than any request. */
 
 import { asError, type ErrorCode, QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
@@ -33,6 +33,7 @@ interface CompactorParts {
 export class Compactor {
   readonly #parts: CompactorParts;
   #status: CompactionStatus = { state: 'none' };
+  #ended: Promise<void> = Promise.resolve();
 
   constructor(parts: CompactorParts) {
     this.#parts = parts;
@@ -48,7 +49,7 @@ export class Compactor {
     const { logger } = this.#parts;
     this.#status = { state: 'running' };
     logger.info({}, 'the store is being compacted');
-    void this.#compact().then(
+    this.#ended = this.#compact().then(
       (sizes) => {
         this.#status = { state: 'done', ...sizes };
         logger.info({ ...sizes }, 'the store has been compacted');
@@ -63,6 +64,12 @@ export class Compactor {
         );
       },
     );
+  }
+
+  /** Like `start`, but resolves when the compaction has ended, with whatever outcome. */
+  run(): Promise<void> {
+    this.start();
+    return this.#ended;
   }
 
   async #compact(): Promise<CompactionResult> {

@@ -21,6 +21,8 @@ interface CheckpointedLog {
   readonly previousCheckpointIndex: number;
   /** Entries up to here are dropped, since a quiet group would otherwise keep all segments that the busy ones write after them. */
   readonly staleIndex: number;
+  /** The state up to here has been read back intact, so a group's only member needs no earlier entry for repairs. */
+  readonly readBackIndex: number;
   /** Whether the state has all its slots. */
   readonly isComplete: boolean;
 }
@@ -46,6 +48,7 @@ export class LogRetention {
     checkpointIndex,
     previousCheckpointIndex,
     staleIndex,
+    readBackIndex,
     isComplete,
   }: CheckpointedLog): number {
     const { log, diskSpace } = this.#host;
@@ -60,7 +63,10 @@ export class LogRetention {
       ? Math.max(staleIndex, log.startOfLast(this.#logNumber, checkpointIndex, recentEntries, recentBytes))
       : checkpointIndex - LIMITS.retainedForMissingEntries;
     // If the last checkpoint is unreadable, no other node has the entries since the one before.
-    if (isAlone) return maxEntries > 0 ? Math.min(usualIndex, previousCheckpointIndex) : usualIndex;
+    if (isAlone) {
+      const index = isComplete ? Math.max(usualIndex, readBackIndex) : usualIndex;
+      return maxEntries > 0 ? Math.min(index, previousCheckpointIndex) : index;
+    }
 
     const minIndex = log.startOfLast(this.#logNumber, checkpointIndex, maxEntries, Number.POSITIVE_INFINITY);
     return this.#keepForMembers(others, status, minIndex, usualIndex);

@@ -706,7 +706,7 @@ export abstract class Replica<Read>
     return this.#isRetired ? noteWithoutMembership(metadata) : this.state.note(metadata);
   }
 
-  checkpointed(note: GroupNote): number {
+  checkpointed(note: GroupNote, readBackIndex = 0): number {
     const previousCheckpointIndex = this.checkpointIndex;
     if (!this.state.checkpointed(note)) return 0;
     invariant(this.checkpointIndex <= this.appliedIndex, 'a checkpoint reflects only applied entries');
@@ -723,6 +723,7 @@ export abstract class Replica<Read>
         checkpointIndex,
         previousCheckpointIndex,
         staleIndex,
+        readBackIndex,
         isComplete,
       }),
       this.policy.revocable?.keepUnreplicated({ host, logNumber, others, checkpointIndex }) ??
