@@ -5,7 +5,7 @@
  * Modules end up in other files than their own. What must find a file by its path asks `src/base/source-folder.ts`.
  *
  * Packages with native code, and those that the user brings along, stay outside: they are the package's dependencies. The
- * licences of the others are gathered in `dist/THIRD-PARTY-LICENSES.txt`.
+ * licences of the others are gathered in `dist/THIRD-PARTY-LICENSES.txt`, and `dist/bom.cdx.json` lists them.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -19,7 +19,8 @@ const OUTPUT = join(ROOT, 'dist');
 /** The compiler writes here, also declarations that the package does not need. */
 const DECLARATIONS = join(OUTPUT, '.declarations');
 
-const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+const readManifest = (folder) => JSON.parse(readFileSync(join(ROOT, folder, 'package.json'), 'utf8'));
+const { dependencies, peerDependencies } = readManifest('.');
 
 /** Fastify requires these for schemas, `inject` and its own log, none of which Quoin's servers use. */
 const UNUSED_BY_FASTIFY = /^(@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request|pino)$/;
@@ -305,14 +306,38 @@ function bundledPackages() {
 }
 
 function licenceOf(folder) {
-  const { name, version, license } = JSON.parse(readFileSync(join(ROOT, folder, 'package.json'), 'utf8'));
+  const { name, version, license } = readManifest(folder);
   const texts = readdirSync(join(ROOT, folder))
     .filter((file) => /^(licen[cs]e|notice|copying)/i.test(file))
     .map((file) => readFileSync(join(ROOT, folder, file), 'utf8').trim());
   return [`${name} ${version} (${license})`, ...texts].join('\n\n');
 }
 
+function toComponent(folder) {
+  const { name, version, license } = readManifest(folder);
+  const purl = `pkg:npm/${name.replace('@', '%40')}@${version}`;
+  return { type: 'library', name, version, purl, licenses: [{ expression: license }] };
+}
+
+/** A user's `npm audit` sees no bundled package, so scanners get this list in the format CycloneDX. */
+function writeBillOfMaterials() {
+  const components = new Map(
+    bundledPackages()
+      .map(toComponent)
+      .map((one) => [one.purl, one]),
+  );
+  const bill = {
+    bomFormat: 'CycloneDX',
+    specVersion: '1.6',
+    version: 1,
+    metadata: { component: toComponent('.') },
+    components: [...components.values()],
+  };
+  writeFileSync(join(OUTPUT, 'bom.cdx.json'), `${JSON.stringify(bill, undefined, 2)}\n`);
+}
+
 removeStaleFiles();
+writeBillOfMaterials();
 writeDeclarations();
 writeFileSync(
   join(OUTPUT, 'THIRD-PARTY-LICENSES.txt'),
