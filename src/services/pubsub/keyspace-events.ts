@@ -1,7 +1,7 @@
 /**
  * Keyspace events, as in Redis: changes of keys as messages, in channels such as `__keyevent@0__:expired`.
  *
- * The node of a subscriber reads them from the feed of changes (`../watches`) and gives them to its own clients. So each
+ * The node of a subscriber reads them from the feed of changes (`../watch`) and gives them to its own clients. So each
  * subscriber gets an event once, at whatever node it is, also when a leader fails. Buckets without such a subscriber here are not
  * followed.
  *

@@ -24,10 +24,10 @@ const WRITES = 30;
 const WRITES_BEFORE_FAULT = 25;
 
 const OUTCOMES = {
-  ordered: { isClosed: true, runsOnce: true, dropsAfterFin: true, dropsWithoutFin: true },
+  drained: { isClosed: true, runsOnce: true, dropsAfterFin: true, dropsWithoutFin: true },
   kept: { isClosed: false, runsOnce: true, dropsAfterFin: true, dropsWithoutFin: false },
-  blind: { isClosed: true, runsOnce: false, dropsAfterFin: true, dropsWithoutFin: true },
-  unseen: { isClosed: false, runsOnce: true, dropsAfterFin: false, dropsWithoutFin: false },
+  dropped: { isClosed: true, runsOnce: false, dropsAfterFin: true, dropsWithoutFin: true },
+  unnoticed: { isClosed: false, runsOnce: true, dropsAfterFin: false, dropsWithoutFin: false },
 };
 type Outcome = keyof typeof OUTCOMES;
 
@@ -46,41 +46,41 @@ const ROLES: Readonly<Record<string, Role>> = {
     nodes: 2,
     options: { replicas: 2 },
     leads: true,
-    outcomes: ['kept', 'kept', 'kept', 'kept', 'blind', 'kept', 'unseen'],
+    outcomes: ['kept', 'kept', 'kept', 'kept', 'dropped', 'kept', 'unnoticed'],
   },
   'a leader of three': {
     nodes: 3,
     leads: true,
-    outcomes: ['ordered', 'ordered', 'kept', 'kept', 'blind', 'kept', 'unseen'],
+    outcomes: ['drained', 'drained', 'kept', 'kept', 'dropped', 'kept', 'unnoticed'],
   },
   'a deposed leader': {
     nodes: 3,
     leads: true,
     isDeposed: true,
-    outcomes: ['ordered', 'ordered', 'ordered', 'ordered', 'blind', 'ordered', 'unseen'],
+    outcomes: ['drained', 'drained', 'drained', 'drained', 'dropped', 'drained', 'unnoticed'],
   },
   'a follower': {
     nodes: 3,
     leads: false,
-    outcomes: ['ordered', 'ordered', 'kept', 'kept', 'blind', 'kept', 'unseen'],
+    outcomes: ['drained', 'drained', 'kept', 'kept', 'dropped', 'kept', 'unnoticed'],
   },
   'a Mencius member': {
     nodes: 3,
     options: { buckets: [{ ...buckets[0]!, replication: 'mencius' }] },
     leads: false,
-    outcomes: ['ordered', 'ordered', 'ordered', 'ordered', 'blind', 'kept', 'unseen'],
+    outcomes: ['drained', 'drained', 'drained', 'drained', 'dropped', 'kept', 'unnoticed'],
   },
   'an elected primary': {
     nodes: 3,
     options: { shards: listShards(3) },
     leads: true,
-    outcomes: ['ordered', 'ordered', 'kept', 'kept', 'blind', 'kept', 'unseen'],
+    outcomes: ['drained', 'drained', 'kept', 'kept', 'dropped', 'kept', 'unnoticed'],
   },
   'an appointed primary that stays': {
     nodes: 2,
     options: { shards: listShards(2) },
     leads: true,
-    outcomes: ['kept', 'kept', 'kept', 'kept', 'unseen', 'kept', 'unseen'],
+    outcomes: ['kept', 'kept', 'kept', 'kept', 'unnoticed', 'kept', 'unnoticed'],
   },
 };
 

@@ -17,7 +17,7 @@ const SILENT_MS = 1500;
 interface CheckpointedLog {
   readonly status: LogStatus;
   readonly checkpointIndex: number;
-  /** The durable index of the checkpoint before. */
+  /** The last entry that the checkpoint before reflects. */
   readonly previousCheckpointIndex: number;
   /** Entries up to here are dropped, since a quiet group would otherwise keep all segments that the busy ones write after them. */
   readonly staleIndex: number;
