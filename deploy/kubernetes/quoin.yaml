@@ -58,9 +58,9 @@ spec:
   selector: { matchLabels: { app: quoin } }
   template:
     metadata:
+      # Prometheus scrapes the pods with deploy/prometheus/kubernetes.yaml. A scrape by annotations would lack the login, and
+      # the job name that the alerts use.
       labels: { app: quoin }
-      # Prometheus must log in, as deploy/prometheus/prometheus.yaml shows.
-      annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '8001' }
     spec:
       terminationGracePeriodSeconds: 60
       securityContext:

@@ -10,6 +10,14 @@ groups:
         annotations:
           summary: Half of the nodes or more cannot be reached
           runbook: docs/operate/monitoring.md#quoinmostnodesdown
+      - alert: QuoinNoNodeReady
+        expr: max by (job) (quoin_ready{job="quoin"}) == 0 or absent(quoin_ready{job="quoin"})
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: No node is ready, or Prometheus scrapes none
+          runbook: docs/operate/monitoring.md#quoinnonodeready
       - alert: QuoinRequestsFail
         expr: sum by (job) (rate(quoin_client_errors_total{cause="cluster"}[5m])) / sum by (job) (rate(quoin_client_request_duration_seconds_count[5m])) > 0.01
         for: 5m
@@ -51,13 +59,21 @@ groups:
           summary: "{{ $labels.instance }} cannot be reached"
           runbook: docs/operate/monitoring.md#quoinnodedown
       - alert: QuoinNodeNotReady
-        expr: quoin_ready == 0
+        expr: max without (reason) (quoin_ready) == 0
         for: 15m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} runs and is not ready"
           runbook: docs/operate/monitoring.md#quoinnodenotready
+      - alert: QuoinNodeAwaitsAdmission
+        expr: quoin_ready{reason!=""} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} waits to be let into its cluster: {{ $labels.reason }}"
+          runbook: docs/operate/monitoring.md#quoinnodeawaitsadmission
       - alert: QuoinRequestsSlow
         expr: histogram_quantile(0.99, sum by (job, kind, le) (rate(quoin_client_request_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
@@ -139,7 +155,7 @@ groups:
           summary: The certificate of {{ $labels.node }} expires within two weeks
           runbook: docs/operate/monitoring.md#quoincertificateexpires
       - alert: QuoinDeadJobs
-        expr: max by (job, bucket, queue) (quoin_queue_jobs{state="dead"}) > 0
+        expr: max by (job, bucket, queue) (quoin_queue_jobs{state="dead"} unless on (job, node) quoin_ready == 0) > 0
         for: 5m
         labels:
           severity: warning
@@ -147,7 +163,7 @@ groups:
           summary: Queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has dead jobs
           runbook: docs/operate/monitoring.md#quoindeadjobs
       - alert: QuoinQueueStalled
-        expr: max by (job, bucket, queue) (quoin_queue_oldest_ready_seconds) > 600
+        expr: max by (job, bucket, queue) (quoin_queue_oldest_ready_seconds unless on (job, node) quoin_ready == 0) > 600
         for: 5m
         labels:
           severity: warning
@@ -155,10 +171,18 @@ groups:
           summary: A job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has waited for a worker for 15 minutes
           runbook: docs/operate/monitoring.md#quoinqueuestalled
       - alert: QuoinRefusedJobs
-        expr: max by (job, bucket, queue) (quoin_queue_oldest_refused_seconds) > 600
+        expr: max by (job, bucket, queue) (quoin_queue_oldest_refused_seconds unless on (job, node) quoin_ready == 0) > 600
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: No worker has accepted a job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} for 15 minutes
           runbook: docs/operate/monitoring.md#quoinrefusedjobs
+      - alert: QuoinQueuesUnwatched
+        expr: max by (job) (quoin_queue_metrics_truncated unless on (job, node) quoin_ready == 0) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: There are so many queues that some with jobs may have no metrics and no alerts
+          runbook: docs/operate/monitoring.md#quoinqueuesunwatched

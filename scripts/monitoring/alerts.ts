@@ -25,6 +25,11 @@ const OF_NODE = 'job="quoin",node="n1"';
 const QUEUE = { ...JOB, bucket: 'default', queue: 'mails' };
 const OF_QUEUE = `${OF_NODE},bucket="default",queue="mails"`;
 
+/** The replicas of a bucket report the same queue. One that is not ready may be cut off, and report jobs that have long been completed. */
+function combineReplicas(series: string): string {
+  return `max by (job, bucket, queue) (${series} unless on (job, node) quoin_ready == 0)`;
+}
+
 export const ALERTS: readonly Alert[] = [
   {
     name: 'QuoinMostNodesDown',
@@ -40,6 +45,15 @@ export const ALERTS: readonly Alert[] = [
       },
       labels: JOB,
     },
+  },
+  {
+    name: 'QuoinNoNodeReady',
+    severity: 'critical',
+    // `up` misses nodes that run but cannot reach each other, and pods that are pending, which are no targets.
+    query: 'max by (job) (quoin_ready{job="quoin"}) == 0 or absent(quoin_ready{job="quoin"})',
+    for: '2m',
+    summary: 'No node is ready, or Prometheus scrapes none',
+    example: { series: { [`quoin_ready{${OF_NODE}}`]: '0x120' }, labels: JOB },
   },
   {
     name: 'QuoinRequestsFail',
@@ -96,10 +110,21 @@ export const ALERTS: readonly Alert[] = [
   {
     name: 'QuoinNodeNotReady',
     severity: 'warning',
-    query: 'quoin_ready == 0',
+    query: 'max without (reason) (quoin_ready) == 0',
     for: '15m',
     summary: '{{ $labels.node }} runs and is not ready',
     example: { series: { [`quoin_ready{${OF_NODE}}`]: '0x120' }, labels: NODE },
+  },
+  {
+    name: 'QuoinNodeAwaitsAdmission',
+    severity: 'warning',
+    query: 'quoin_ready{reason!=""} == 0',
+    for: '5m',
+    summary: '{{ $labels.node }} waits to be let into its cluster: {{ $labels.reason }}',
+    example: {
+      series: { [`quoin_ready{${OF_NODE},reason="n1 has an empty data directory"}`]: '0x120' },
+      labels: { ...NODE, reason: 'n1 has an empty data directory' },
+    },
   },
   {
     name: 'QuoinRequestsSlow',
@@ -211,7 +236,7 @@ export const ALERTS: readonly Alert[] = [
   {
     name: 'QuoinDeadJobs',
     severity: 'warning',
-    query: 'max by (job, bucket, queue) (quoin_queue_jobs{state="dead"}) > 0',
+    query: `${combineReplicas('quoin_queue_jobs{state="dead"}')} > 0`,
     for: '5m',
     summary: 'Queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has dead jobs',
     example: { series: { [`quoin_queue_jobs{${OF_QUEUE},state="dead"}`]: '1x120' }, labels: QUEUE },
@@ -220,7 +245,7 @@ export const ALERTS: readonly Alert[] = [
     name: 'QuoinQueueStalled',
     severity: 'warning',
     // The jobs of a crashed worker still count as running, so that count cannot tell whether a worker is alive.
-    query: 'max by (job, bucket, queue) (quoin_queue_oldest_ready_seconds) > 600',
+    query: `${combineReplicas('quoin_queue_oldest_ready_seconds')} > 600`,
     for: '5m',
     summary:
       'A job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has waited for a worker for 15 minutes',
@@ -229,10 +254,18 @@ export const ALERTS: readonly Alert[] = [
   {
     name: 'QuoinRefusedJobs',
     severity: 'warning',
-    query: 'max by (job, bucket, queue) (quoin_queue_oldest_refused_seconds) > 600',
+    query: `${combineReplicas('quoin_queue_oldest_refused_seconds')} > 600`,
     for: '5m',
     summary:
       'No worker has accepted a job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} for 15 minutes',
     example: { series: { [`quoin_queue_oldest_refused_seconds{${OF_QUEUE}}`]: '0+60x120' }, labels: QUEUE },
+  },
+  {
+    name: 'QuoinQueuesUnwatched',
+    severity: 'warning',
+    query: 'max by (job) (quoin_queue_metrics_truncated unless on (job, node) quoin_ready == 0) > 0',
+    for: '15m',
+    summary: 'There are so many queues that some with jobs may have no metrics and no alerts',
+    example: { series: { [`quoin_queue_metrics_truncated{${OF_NODE}}`]: '1x120' }, labels: JOB },
   },
 ];

@@ -142,6 +142,7 @@ Each node serves these metrics for Prometheus at \`GET /metrics\` on its HTTP po
 This page is generated from \`src/api/http/metrics\` by \`npm run docs:monitoring\`.
 
 - Every metric has the label \`node\`.
+- A node that waits for admission knows no users yet. It serves only \`quoin_ready\`, and needs no login for that.
 - The label \`server\` is \`resp\` (Redis clients), \`http\`, \`grpc\` or \`embedded\` (calls of the program that runs the node). The label \`log\` names a replication other than \`raft\`.
 - A node also has the metrics of every Node.js process, such as \`process_cpu_seconds_total\`,
   \`process_resident_memory_bytes\` and \`nodejs_eventloop_lag_seconds\`.

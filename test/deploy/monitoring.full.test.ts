@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { stringify } from 'yaml';
+import { parse, parseAllDocuments, stringify } from 'yaml';
 import { ROOT } from '../../bench/support/checkout.js';
 import { ALERTS } from '../../scripts/monitoring/alerts.js';
 import { annotationsOf, monitoringFiles } from '../../scripts/monitoring/files.js';
@@ -79,10 +79,72 @@ describe('alerts', () => {
     );
   });
 
+  test.each<[string, Record<string, number>, string[]]>([
+    [
+      'all nodes are cut off from each other',
+      { 'up{n1}': 1, 'up{n2}': 1, 'quoin_ready{n1}': 0, 'quoin_ready{n2}': 0 },
+      ['QuoinNoNodeReady'],
+    ],
+    ['all pods are pending', {}, ['QuoinNoNodeReady']],
+    [
+      'one node is cut off, with an old state of a queue',
+      {
+        'quoin_ready{n1}': 1,
+        'quoin_ready{n2}': 0,
+        'quoin_queue_jobs{n1,queue="q",state="dead"}': 0,
+        'quoin_queue_jobs{n2,queue="q",state="dead"}': 1,
+        'quoin_queue_oldest_ready_seconds{n2,queue="q"}': 9000,
+        'quoin_queue_oldest_refused_seconds{n2,queue="q"}': 9000,
+      },
+      [],
+    ],
+  ])('tell the truth within ten minutes if %s', (_, values, firing) => {
+    const series = Object.entries(values).map(([one, value]) => ({
+      series: one.replace(/\{(n\d)/, '{job="quoin",instance="$1",node="$1"'),
+      values: `${value}x10`,
+    }));
+    const expected = {
+      expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+      eval_time: '10m',
+      exp_samples: firing.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
+    };
+    const tests = [{ interval: '1m', input_series: series, promql_expr_test: [expected] }];
+    promtool(
+      'test',
+      'rules',
+      inFile('outage.yaml', { rule_files: [RULES], evaluation_interval: '1m', tests }),
+    );
+  });
+
+  test('match the job that scrapes the pods of the Kubernetes manifest', () => {
+    const path = join(ROOT, 'deploy/prometheus/kubernetes.yaml');
+    promtool('check', 'config', path);
+    const manifest = parseAllDocuments(readFileSync(join(ROOT, 'deploy/kubernetes/quoin.yaml'), 'utf8'));
+    const service = manifest.find((document) => document.getIn(['spec', 'clusterIP']) === 'None')!;
+    const pods = manifest.find((document) => document.get('kind') === 'StatefulSet')!;
+    expect(pods.getIn(['spec', 'template', 'metadata', 'annotations'])).toBeUndefined();
+    expect(service.toJS()).toMatchObject({
+      metadata: { name: 'quoin' },
+      spec: {
+        publishNotReadyAddresses: true,
+        ports: expect.arrayContaining([{ name: 'http', port: 8001 }]) as unknown,
+      },
+    });
+    expect(parse(readFileSync(path, 'utf8'))).toMatchObject({
+      scrape_configs: [
+        {
+          job_name: 'quoin',
+          basic_auth: { username: 'prometheus' },
+          dns_sd_configs: [{ names: ['_http._tcp.quoin.default.svc.cluster.local'] }],
+        },
+      ],
+    });
+  });
+
   test('are silent while all is well', () => {
     const well = [
       ['up{job="quoin",instance="a:8001"}', '1x120'],
-      ['quoin_ready{node="n1"}', '1x120'],
+      ['quoin_ready{job="quoin",node="n1"}', '1x120'],
       ['quoin_lost_records{node="n1"}', '0x120'],
       ['quoin_disk_full{node="n1"}', '0x120'],
       ['quoin_disk_free_bytes{node="n1"}', '400000000000-1000000x120'],

@@ -79,6 +79,22 @@ test('a node that does not know its users yet answers only health probes', async
   expect((await ask('GET', KEY, basic('admin', 'root of all'))).status).toBe(404);
 });
 
+test('a node that does not know its users yet serves only quoin_ready and its reason, without a login', async () => {
+  const node = new FakeNode();
+  node.phase = { phase: 'starting', reason: 'n1 has an "empty" directory' };
+  node.firstUsers = 'unknown';
+  node.store.users = [ADMINISTRATOR, CLOSED_DEFAULT];
+  const server = await startHttpServer({ node, address: '127.0.0.1:0' });
+  onTestFinished(() => server.close());
+  const scrape = (headers = {}) => fetch(`http://${server.address}/metrics`, { headers });
+  for (const headers of [{}, basic('prometheus', 'unknown')])
+    expect((await (await scrape(headers)).text()).match(/^[^#\n].*/gm)).toEqual([
+      'quoin_ready{reason="n1 has an \\"empty\\" directory",node="n1"} 0',
+    ]);
+  node.phase = { phase: 'serving', reason: '' };
+  expect((await scrape()).status).toBe(401);
+});
+
 describe('a cluster with users', () => {
   const USERS = [
     ADMINISTRATOR,

@@ -18,6 +18,14 @@ function migrationMetric(name: string, help: string, value: (progress: MoveProgr
   return { name, type: 'gauge', help, read: ({ node }) => value(node.admin.rebalancer.progress) };
 }
 
+export const READY_METRIC: Metric = {
+  name: 'quoin_ready',
+  type: 'gauge',
+  help: '1 if the node can answer every request and has all its data, as in /readyz; it has a reason only while the node waits for admission',
+  labels: ['reason'],
+  read: ({ node }) => (node.status.ready() ? 1 : 0),
+};
+
 export const NODE_METRICS: readonly Metric[] = [
   nodeMetric(
     'counter',
@@ -185,12 +193,7 @@ export const NODE_METRICS: readonly Metric[] = [
     help: 'Expiry of the TLS certificate, seconds since 1970; absent without TLS',
     read: ({ security }) => (security === undefined ? [] : security.expiresAtMs / 1000),
   },
-  {
-    name: 'quoin_ready',
-    type: 'gauge',
-    help: '1 if the node can answer every request and has all its data, as in /readyz',
-    read: ({ node }) => (node.status.ready() ? 1 : 0),
-  },
+  READY_METRIC,
   {
     name: 'quoin_disk_free_bytes',
     type: 'gauge',

@@ -8,7 +8,6 @@ import type { ErrorCode } from '../../../base/errors.js';
 import { describeReadinessReasons } from '../../../replication/readiness-reason.js';
 import { ANYBODY } from '../../auth/requirements.js';
 import { type Gateway, toPhaseErrorCode } from '../../operations/gateway.js';
-import { getCaller } from '../guard.js';
 import { createProblem, sendProblem } from '../problem.js';
 import { type HttpRoute, jsonResponse, TEXT_CONTENT } from '../route.js';
 import { arraySchema, BOOLEAN_SCHEMA, objectSchema, STRING_SCHEMA, withDescription } from '../schemas.js';
@@ -85,10 +84,15 @@ export const getMetrics: HttpRoute = {
   method: 'GET',
   path: '/metrics',
   needs: 'info',
+  runsBeforeUsers: true,
   tag: 'Node',
   summary: 'Get metrics for Prometheus',
   responses: { 200: { description: 'The metrics in the Prometheus text format.', content: TEXT_CONTENT } },
   async handle({ gateway: { metrics }, request, reply }) {
-    return reply.type(metrics.contentType).send(await metrics.scrape(getCaller(request).account.rights));
+    const { caller } = request;
+    const text = await (caller === undefined
+      ? metrics.scrapeReadiness()
+      : metrics.scrape(caller.account.rights));
+    return reply.type(metrics.contentType).send(text);
   },
 };
