@@ -155,6 +155,7 @@ export interface Swarm {
   readonly transactionCallers: number;
   readonly tableCallers: number;
   readonly jobCallers: number;
+  readonly orderedJobCallers: number;
   readonly lockCallers: number;
   readonly scheduleCallers: number;
   /** The chance with which each tour of these applications runs on the healed cluster (`application/tours`). */

@@ -57,6 +57,7 @@ export type {
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
 export { PermanentJobError } from './client/queues/permanent-job-error.js';
 export type * from './client/queues/producer.js';
+export { RetryJobError, type RetryJobOptions } from './client/queues/retry-job-error.js';
 export type * from './client/queues/types.js';
 export type { Store } from './client/store.js';
 export { isNull, range } from './client/tables/lookups/conditions.js';

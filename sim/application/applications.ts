@@ -7,6 +7,7 @@ import type { WorkloadClients } from '../workloads/workload.js';
 import { ApplicationWorkload } from './application-workload.js';
 import { JobApplication } from './jobs.js';
 import { LockApplication } from './locks.js';
+import { OrderedJobApplication } from './ordered-jobs.js';
 import { ScheduleApplication } from './schedules.js';
 import { TableApplication } from './tables.js';
 import { COLLECTION_TOURS } from './tours/collections.js';
@@ -25,6 +26,7 @@ const APPLICATIONS = [
   ['transactions', 'transactionCallers', TransactionApplication, [TRANSACTION_TOURS, COLLECTION_TOURS]],
   ['tables', 'tableCallers', TableApplication, [TABLE_TOURS, ROW_TOURS]],
   ['jobs', 'jobCallers', JobApplication, [JOB_TOURS, WORKER_TOURS]],
+  ['ordered jobs', 'orderedJobCallers', OrderedJobApplication, []],
   ['held locks', 'lockCallers', LockApplication, [LOCK_TOURS]],
   ['schedules', 'scheduleCallers', ScheduleApplication, [SCHEDULE_TOURS]],
 ] as const;

@@ -196,6 +196,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     transactionCallers: 0,
     tableCallers: 0,
     jobCallers: 0,
+    orderedJobCallers: 0,
     lockCallers: 0,
     scheduleCallers: 0,
     tourRate: 0.2,

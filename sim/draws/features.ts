@@ -116,6 +116,7 @@ export const FEATURES = {
   },
   tables: clients(0.7, 'tableCallers', [3, 4], 'checkedRows'),
   jobs: clients(0.7, 'jobCallers', [2, 4], 'checkedJobs'),
+  'ordered jobs': clients(0.5, 'orderedJobCallers', [2, 4], 'checkedJobOrders'),
   'held locks': clients(0.6, 'lockCallers', [3, 4], 'checkedHolders'),
   'scheduled jobs': clients(0.3, 'scheduleCallers', [3, 3], 'checkedSchedules'),
   maxMemory: {

@@ -9,6 +9,21 @@ export const WORKER_CONSUMER = 'worker';
 /** No worker has a longer lease, so a delivery that was not renewed for this long has lost its worker. */
 export const MAX_JOB_LEASE_MS = 3_600_000;
 
+/** The jobs that were added with `orderedBy` have keys of their own, where no worker of 0.9 looks. */
+export const JOB_LANES = ['plain', 'ordered'] as const;
+export type JobLane = (typeof JOB_LANES)[number];
+
+/** `client/queues/job-store.ts` describes these keys. */
+export function toQueueKey(queue: string, lane: JobLane, part: string): string {
+  return lane === 'ordered' ? `queue:${queue}:ordered:${part}` : `queue:${queue}:${part}`;
+}
+
+/** Reads the value of `queue:NAME:lease`. Workers of 0.9 write none, and may have any lease. */
+export function parseJobLeaseMs(value: Buffer | undefined): number {
+  const leaseMs = Number(value?.toString('latin1', 0, 16));
+  return leaseMs > 0 && leaseMs < MAX_JOB_LEASE_MS ? leaseMs : MAX_JOB_LEASE_MS;
+}
+
 export interface JobContent {
   readonly raw: string;
   /** The number of starts so far. */
@@ -22,6 +37,9 @@ export interface JobFailure {
 
 /** What is known about a job that waits. A start drops it, and so does each write of a client before 0.10. */
 export interface JobNotes {
+  /** The failure of the last attempt. It precedes the ticket, for which the metrics read only the end of a record. */
+  readonly error?: string | undefined;
+  readonly details?: string | undefined;
   /** The delay that `add` was given, if there was one. */
   readonly delayMs?: number | undefined;
   /** Set if the last worker that has taken the job does not accept its value. It is the last field, where the metrics look for it. */

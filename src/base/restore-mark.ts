@@ -20,7 +20,7 @@ export const NEVER_EXPIRES_AT_MS = Date.UTC(9999, 11, 31);
 const RESTORE_KEYS = [RESTORE_MARK_KEY, RESTORE_FENCE_KEY].map((key) => Buffer.from(key));
 /** `client/tables/layout.ts` and `client/queues/job-store.ts` describe these keys. */
 const STRUCTURE_KEY =
-  /^(?:table:[\w.-]{1,64}:(?:catalog$|row:|index:|old:)|queue:[\w.-]{1,64}:(?:job:|(?:ready|delayed|dead|wake)$))/;
+  /^(?:table:[\w.-]{1,64}:(?:catalog$|row:|index:|old:)|queue:[\w.-]{1,64}:(?:job:|ordered:|(?:ready|delayed|dead|wake)$))/;
 const MATCHED_BYTES = 80;
 const COLON = 0x3a;
 

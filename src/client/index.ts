@@ -48,6 +48,7 @@ export type { HandleOptions, NearCacheOptions } from './near-cache/options.js';
 export type { OpenUrlOptions as OpenOptions } from './open-url.js';
 export { PermanentJobError } from './queues/permanent-job-error.js';
 export type * from './queues/producer.js';
+export { RetryJobError, type RetryJobOptions } from './queues/retry-job-error.js';
 export type * from './queues/types.js';
 export type { Store } from './store.js';
 export { isNull, range } from './tables/lookups/conditions.js';

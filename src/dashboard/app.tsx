@@ -5,6 +5,7 @@ import { isLoginNeeded, logOut, userName } from './http.js';
 import { Notice } from './parts/notice.js';
 import { mayReadBucket, rights } from './rights.js';
 import { linkTo, route, VIEWS, type ViewName } from './route.js';
+import { shownQueueProblems } from './structures/queue-problems.js';
 import { QueuesView } from './structures/queues.js';
 import { TablesView } from './structures/tables.js';
 import { BucketsView } from './views/buckets.js';
@@ -43,7 +44,11 @@ function Health() {
   const healthy = overview.value?.verdict.healthy;
   if (statusFailure.value !== undefined) return <span class="health unknown">Not reachable</span>;
   if (healthy === undefined) return <span class="health unknown">Connecting</span>;
-  return healthy ? <span class="health good">Healthy</span> : <span class="health bad">Needs attention</span>;
+  return healthy && shownQueueProblems.value === 0 ? (
+    <span class="health good">Healthy</span>
+  ) : (
+    <span class="health bad">Needs attention</span>
+  );
 }
 
 /** Shown when the node does not respond. It links to the dashboards of other nodes, which work if this browser can reach them. */

@@ -4,12 +4,13 @@ import { hasErrorCode } from '../../../src/client/bucket/key-errors.js';
 import { CollectionKey } from '../../../src/client/collections/collection-key.js';
 import { JobDeliveries } from '../../../src/client/queues/deliveries.js';
 import { JobExecution } from '../../../src/client/queues/execution.js';
+import { JobOrder } from '../../../src/client/queues/job-order.js';
 import { JobStore } from '../../../src/client/queues/job-store.js';
 import { BucketQueue } from '../../../src/client/queues/queue.js';
 import { JobWorker } from '../../../src/client/queues/worker.js';
 import { TransactionBuffer } from '../../../src/client/transactions/buffer.js';
 import { runOutside } from '../../../src/client/transactions/outer-calls.js';
-import { JOIN_TRANSACTION } from '../../../src/client/transactions/structures.js';
+import { JOIN_TRANSACTION, transactOnBuffer } from '../../../src/client/transactions/structures.js';
 import type { Transaction } from '../../../src/client/transactions/types.js';
 import { patchHidden, patchMethod } from '../../patch.js';
 import type { Mutation } from '../mutation.js';
@@ -150,6 +151,29 @@ export const JOB_MUTATIONS: readonly Mutation[] = [
       apply: () =>
         patchHidden(BucketQueue.prototype, 'work', (_queue, [handler, options], next) =>
           next([handler, { ...(options as object), concurrency: 100 }]),
+        ),
+    },
+  ]),
+  ...aimBugs({ orderedJobCallers: 4, thinkMeanMs: 20 }, 600, [
+    {
+      name: 'ordered-job-is-not-blocked',
+      sentence: 'An ordered job is delivered although an earlier one of its key has not ended.',
+      checker: 'job order',
+      apply: () => patchMethod(JobOrder.prototype, 'join', () => async () => undefined),
+    },
+    {
+      name: 'dead-job-frees-its-key',
+      sentence: 'The later jobs of a key overtake a dead one.',
+      checker: 'job order',
+      apply: () =>
+        patchMethod(
+          JobStore.prototype,
+          'markDead',
+          (original) =>
+            async function (this: JobStore, attempt, failure) {
+              await transactOnBuffer(this.bucket, (buffer) => new JobOrder(this).leave(buffer, attempt.id));
+              await original.call(this, attempt, failure);
+            },
         ),
     },
   ]),

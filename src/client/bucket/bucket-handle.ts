@@ -411,7 +411,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   queue<Input, Value>(
     name: string,
     schema: StandardSchema<Input, Value>,
-    options?: QueueOptions,
+    options?: QueueOptions<NoInfer<Value>>,
   ): JobQueue<Input, Value> {
     return new BucketQueue(this, name, schema, options);
   }

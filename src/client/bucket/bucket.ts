@@ -230,7 +230,7 @@ export interface Bucket {
   queue<Input, Value>(
     name: string,
     schema: StandardSchema<Input, Value>,
-    options?: QueueOptions,
+    options?: QueueOptions<NoInfer<Value>>,
   ): JobQueue<Input, Value>;
   /** Declares a table of rows with a primary key and indexes, without contacting the cluster. See docs/develop/tables.md. */
   table<

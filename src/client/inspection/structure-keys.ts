@@ -13,7 +13,8 @@ export interface StructureKey {
 }
 
 const TABLE_KEY = /^table:([\w.-]{1,64}):(catalog|(?:row|index:[\w.-]{1,64}):(.+))$/s;
-const QUEUE_KEY = /^queue:([\w.-]{1,64}):(dead|delayed|ready|refused|wake|job:.+)$/s;
+const QUEUE_KEY =
+  /^queue:([\w.-]{1,64}):(lease|wake|(?:ordered:)?(?:dead|delayed|ready|refused|job:.+)|ordered:(?:blocked|link:.+|last:.+))$/s;
 
 function formatTuple(encoded: string): string | undefined {
   try {

@@ -113,7 +113,7 @@ export abstract class BaseQuoin implements Store {
   queue<Input, Value>(
     name: string,
     schema: StandardSchema<Input, Value>,
-    options?: QueueOptions,
+    options?: QueueOptions<NoInfer<Value>>,
   ): JobQueue<Input, Value> {
     return this.#default.queue(name, schema, options);
   }

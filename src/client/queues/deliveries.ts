@@ -8,6 +8,7 @@
  */
 
 import { type JobRecord, WORKER_CONSUMER, WORKER_GROUP } from '../../base/job-record.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
 import { CollectionKey } from '../collections/collection-key.js';
 import { decodeListReply, decodeTextReply } from '../collections/command.js';
 import { ATTEMPTS_PER_LEASE } from '../locks/renewals.js';
@@ -23,7 +24,7 @@ const FIRST_SUSPECT_ATTEMPT = 3;
 /** With a long lease, a renewal must still reach another node before its call times out. */
 const MAX_HEDGE_AFTER_MS = 4000;
 
-interface FetchOrder {
+export interface FetchOrder {
   /** Looks for ended leases although it is not time for that yet. */
   readonly mustClaim: boolean;
   readonly isNewFirst: boolean;
@@ -68,6 +69,7 @@ export class JobDeliveries {
       if (!this.#hasGroup) {
         await checkStructureBucket(bucket, 'queue', signal);
         await openGroup().create({ signal });
+        await this.#recordLease();
         this.#hasGroup = true;
       }
       const early = isNewFirst ? await takeNew() : undefined;
@@ -93,9 +95,10 @@ export class JobDeliveries {
     return this.#jobs.start(delivery, () => this.#outdated.remove(delivery));
   }
 
-  /** Completes a job without further writes, together with the next take if there is one. */
+  /** Completes a job without further writes, together with the next take if there is one. An ordered job must also deliver its successor. */
   async complete(attempt: JobAttempt): Promise<void> {
-    if (!(await this.#command.complete(attempt))) await this.#jobs.complete(attempt, () => undefined);
+    const isComplete = this.#jobs.lane === 'plain' && (await this.#command.complete(attempt));
+    if (!isComplete) await this.#jobs.complete(attempt, () => undefined);
   }
 
   /** Waits for a new delivery, or until it is time to claim. */
@@ -110,6 +113,18 @@ export class JobDeliveries {
     const hedgeAfterMs = Math.min(this.#jobs.policy.leaseMs / ATTEMPTS_PER_LEASE, MAX_HEDGE_AFTER_MS);
     const args = [this.#ready.bytes, WORKER_GROUP, WORKER_CONSUMER, '0', ...entryIds, 'JUSTID'];
     await this.#ready.run({ name: 'XCLAIM', isWrite: true, hedgeAfterMs }, args, { signal });
+  }
+
+  async #recordLease(): Promise<void> {
+    const { bucket, policy } = this.#jobs;
+    const [key, lease, signal] = [this.#jobs.toKey('lease'), String(policy.leaseMs), this.#closing];
+    try {
+      if ((await this.#jobs.readLease())?.toString() !== lease)
+        await bucket.set(key, lease, { signal, ttlMs: Number.POSITIVE_INFINITY });
+    } catch (error) {
+      // Only metrics and tools read the key, so jobs run without it.
+      if (!hasErrorCode(error, 'NOT_PERMITTED', 'WRONG_TYPE')) throw error;
+    }
   }
 
   async #listExpired(limit: number): Promise<string[]> {

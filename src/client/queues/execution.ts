@@ -9,6 +9,7 @@ import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
 import { explainLostJob, type JobAttempt, type JobDelivery, type JobStore } from './job-store.js';
 import { isPermanentJobError } from './permanent-job-error.js';
 import { refuseJob } from './refused-jobs.js';
+import { readRetryDelayMs } from './retry-job-error.js';
 import type { RunningJob } from './types.js';
 
 const INVALID_JOB_ADVICE = "; with whenInvalid: 'wait', such a job waits for a worker with a newer schema";
@@ -45,7 +46,7 @@ export class JobExecution<Value> {
     this.#onHandled = resolve;
   });
   readonly #handling: JobHandling<Value>;
-  readonly #deliveries: JobDeliveries;
+  readonly deliveries: JobDeliveries;
   readonly #interruption = new AbortController();
   #attempt: JobAttempt | undefined;
   /** The handler's latest call of `complete`, or the completion that follows its return. */
@@ -65,7 +66,7 @@ export class JobExecution<Value> {
     mayStart?: Promise<boolean>,
   ) {
     this.#handling = handling;
-    this.#deliveries = deliveries;
+    this.deliveries = deliveries;
     this.delivery = delivery;
     // A job is no part of a transaction whose callback has started the worker, or waits for it.
     this.ended = runOutside(() => this.#run(mayStart))
@@ -95,7 +96,7 @@ export class JobExecution<Value> {
     const { jobs, decode, report } = this.#handling;
     const { signal } = this.#interruption;
     if (mayStart !== undefined && (!(await mayStart) || signal.aborted)) return;
-    const attempt = await this.#deliveries.start(this.delivery);
+    const attempt = await this.deliveries.start(this.delivery);
     if (attempt === undefined) return;
     invariant(attempt.attempts <= jobs.policy.attempts, 'a job starts only if it has an attempt left');
     this.#attempt = attempt;
@@ -111,8 +112,10 @@ export class JobExecution<Value> {
       if (this.#isStopped) return await jobs.release(attempt);
       if (!isDecoded && !signal.aborted) return await this.#rejectInvalid(attempt, error);
       if (this.#timeout?.aborted === true && (await this.#hasCompleted())) return;
-      report(error, attempt.id);
       const failure = describeJobFailure(error);
+      const retryDelayMs = readRetryDelayMs(error);
+      if (retryDelayMs !== undefined) return await jobs.release(attempt, retryDelayMs, failure);
+      report(error, attempt.id);
       await (isPermanentJobError(error) ? jobs.markDead(attempt, failure) : jobs.fail(attempt, failure));
     } finally {
       this.#cancelTimeout?.();
@@ -173,7 +176,7 @@ export class JobExecution<Value> {
     signal.throwIfAborted();
     if (this.#completion === undefined) {
       this.#cancelTimeout?.();
-      this.#completion = this.#deliveries.complete(attempt);
+      this.#completion = this.deliveries.complete(attempt);
       this.#onHandled?.();
     }
     // A failed completion fails the attempt, even if the handler has caught its error or has not awaited it.

@@ -7,6 +7,11 @@
  *   queue:NAME:dead      a sorted set of ids, by the time of their last failure
  *   queue:NAME:refused   a sorted set of ids, by the time since which no worker has accepted them (`refused-jobs.ts`)
  *   queue:NAME:wake      a stream of one entry, which wakes the workers when a job is delayed
+ *   queue:NAME:lease     the `leaseMs` of the worker that has started last, by which metrics and tools recognize an expired lease
+ *
+ * The first five form the plain *lane*. Jobs that are added with `orderedBy` have the same five below `queue:NAME:ordered:`, and those
+ * of `job-order.ts`. A worker of 0.9 never looks there: it would complete a job without delivering the next one of its key. Producers
+ * and workers may disagree on the option, so an id is unique across both lanes, and each worker serves both.
  *
  * Invariants:
  * - a job is in the collection that its state names, because one transaction changes both;
@@ -19,19 +24,22 @@ import {
   isJobRecord,
   type JobContent,
   type JobFailure,
+  type JobLane,
   type JobNotes,
   type JobRecord,
   parseJobRecord,
   toCorruptJob,
+  toQueueKey,
   WORKER_GROUP,
 } from '../../base/job-record.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
+import { fetchKeyVersion } from '../transactions/source.js';
 import { type StructureBucket, transactOnBuffer } from '../transactions/structures.js';
 import type { Transaction } from '../transactions/types.js';
+import { JobOrder } from './job-order.js';
 import { computeJobBackoffMs, type JobPolicy } from './options.js';
-import type { JobCounts } from './types.js';
 
 export interface JobDelivery {
   readonly entryId: string;
@@ -47,8 +55,9 @@ export interface JobAttempt extends JobDelivery, JobContent {
   readonly version: number;
 }
 
-/** Redis's message for a missing stream or group, which has no error code of its own. */
-const NO_GROUP = 'or consumer group';
+type SharedPart = 'wake' | 'lease';
+type LanePart = 'ready' | 'delayed' | 'dead' | 'refused' | 'blocked' | `${'job' | 'link' | 'last'}:${string}`;
+
 const LOST_LEASE: JobFailure = {
   error: 'the lease of its last attempt has ended',
   details:
@@ -87,21 +96,52 @@ export class JobStore {
   readonly bucket: StructureBucket;
   readonly name: string;
   readonly policy: JobPolicy;
+  readonly lane: JobLane;
   readonly #options: ChangeOptions;
+  readonly #order: JobOrder | undefined;
+  #otherLane: JobStore | undefined;
 
-  /** `options` apply to all calls. */
-  constructor(bucket: StructureBucket, name: string, policy: JobPolicy, options: ChangeOptions = {}) {
+  /** `options` apply to all calls. The default lane is the one to which the policy adds jobs. */
+  constructor(
+    bucket: StructureBucket,
+    name: string,
+    policy: JobPolicy,
+    options: ChangeOptions = {},
+    lane: JobLane = policy.orderedBy === undefined ? 'plain' : 'ordered',
+  ) {
     this.bucket = bucket;
     this.name = name;
     this.policy = policy;
+    this.lane = lane;
     this.#options = options;
+    this.#order = lane === 'ordered' ? new JobOrder(this) : undefined;
   }
 
-  toKey(part: 'ready' | 'delayed' | 'dead' | 'refused' | 'wake' | `job:${string}`): string {
-    return `queue:${this.name}:${part}`;
+  get otherLane(): JobStore {
+    const lane = this.lane === 'plain' ? 'ordered' : 'plain';
+    this.#otherLane ??= new JobStore(this.bucket, this.name, this.policy, this.#options, lane);
+    return this.#otherLane;
   }
 
-  /** Reads past any near cache. */
+  get signal(): AbortSignal | undefined {
+    return this.#options.signal;
+  }
+
+  toKey(part: SharedPart | LanePart): string {
+    return toQueueKey(this.name, part === 'wake' || part === 'lease' ? 'plain' : this.lane, part);
+  }
+
+  /** Returns whether the lane has ever had a ready job or a worker. Its stream stays when it is empty. */
+  async exists(): Promise<boolean> {
+    return (await fetchKeyVersion(this.bucket, Buffer.from(this.toKey('ready')), this.signal)) !== 'absent';
+  }
+
+  /** Returns the lease that the queue's workers have recorded. */
+  async readLease(): Promise<Buffer | undefined> {
+    return (await this.bucket.transport.call('getEntry', this.toKey('lease'), {}, this.signal))?.value;
+  }
+
+  /** Like the other reads here, this goes past any near cache. */
   async read(id: string): Promise<{ readonly job: JobRecord | undefined; readonly version: number }> {
     const key = this.toKey(`job:${id}`);
     try {
@@ -113,23 +153,16 @@ export class JobStore {
     }
   }
 
-  async count(): Promise<JobCounts> {
-    const options = { signal: this.#options.signal };
-    const stream = this.bucket.stream(this.toKey('ready'));
-    const [delayed, deliveries, pending, dead] = await Promise.all([
-      this.bucket.sortedSet(this.toKey('delayed')).size(options),
-      stream.length(options),
-      stream
-        .group(WORKER_GROUP)
-        .pendingCount(options)
-        .catch((error: unknown) => {
-          // The first worker creates the group.
-          if (error instanceof QuoinError && error.message.includes(NO_GROUP)) return 0;
-          throw error;
-        }),
-      this.bucket.sortedSet(this.toKey('dead')).size(options),
-    ]);
-    return { ready: Math.max(0, deliveries - pending), running: pending, delayed, dead };
+  /** Adds a job to the ordered lane. One that replaces a job of the same key keeps its position. */
+  async append(buffer: TransactionBuffer, id: string, raw: string, orderKey: string): Promise<void> {
+    invariant(this.#order !== undefined, 'only the ordered lane has keys');
+    this.#enqueue(buffer, id, raw, await this.#order.join(buffer, id, orderKey));
+  }
+
+  /** Gives a job all its attempts. A blocked one gets the ticket of its later delivery. */
+  #enqueue(buffer: TransactionBuffer, id: string, raw: string, ticket: string | undefined): void {
+    if (ticket === undefined) this.schedule(buffer, id, { raw, attempts: 0 }, 0);
+    else this.#save(buffer, id, { raw, attempts: 0, state: 'ready', ticket });
   }
 
   /** Makes a job ready, or delays it. */
@@ -141,17 +174,22 @@ export class JobStore {
     given: JobNotes = {},
   ): void {
     invariant(delayMs >= 0, 'a delay is not negative');
+    const { error, details } = given;
     const notes = { delayMs: given.delayMs, isRefused: given.isRefused };
     if (delayMs === 0) {
       const ticket = this.bucket.clock.runtime.createUniqueId();
-      this.#save(buffer, id, { raw, attempts, state: 'ready', ticket, ...notes });
-      buffer.addCommand(this.toKey('ready'), 'XADD', ['*', 'id', id, 'ticket', ticket]);
+      this.#save(buffer, id, { raw, attempts, error, details, state: 'ready', ticket, ...notes });
+      this.deliver(buffer, id, ticket);
       return;
     }
     const dueMs = this.bucket.clock.wallMs() + delayMs;
-    this.#save(buffer, id, { raw, attempts, state: 'delayed', dueMs, ...notes });
+    this.#save(buffer, id, { raw, attempts, error, details, state: 'delayed', dueMs, ...notes });
     buffer.addCommand(this.toKey('delayed'), 'ZADD', [String(dueMs), id]);
     buffer.addCommand(this.toKey('wake'), 'XADD', ['MAXLEN', '1', '*', 'id', id]);
+  }
+
+  deliver(buffer: TransactionBuffer, id: string, ticket: string): void {
+    buffer.addCommand(this.toKey('ready'), 'XADD', ['*', 'id', id, 'ticket', ticket]);
   }
 
   /** Makes delayed jobs ready. It reads only their own keys, so adding other jobs does not conflict with it. */
@@ -166,6 +204,7 @@ export class JobStore {
       for (const [at, member] of members.entries()) {
         const [id, job] = [member.toString('utf8'), jobs[at]];
         buffer.addCommand(this.toKey('delayed'), 'ZREM', [member]);
+        if (job === undefined) await this.#order?.leave(buffer, id);
         if (job?.state === 'dead') this.#listAsDead(buffer, id);
         if (job?.state !== 'delayed') continue;
         if (job.dueMs <= this.bucket.clock.wallMs()) this.schedule(buffer, id, job, 0, job);
@@ -208,13 +247,17 @@ export class JobStore {
   /** Removes deliveries that were outdated. A restore may have brought a job and its delivery back since, so it checks them again. */
   discard(deliveries: readonly JobDelivery[]): Promise<void> {
     return this.#transact(async (buffer) => {
+      const missingIds: string[] = [];
       const discardForJob = async ([id, ofJob]: [string, JobDelivery[]]): Promise<JobDelivery[]> => {
         const job = await this.load(buffer, id);
+        if (job === undefined) missingIds.push(id);
         if (job?.state === 'dead') this.#listAsDead(buffer, id);
         return ofJob.filter((delivery) => !isCurrentDelivery(delivery, job));
       };
       const outdated = await Promise.all([...Map.groupBy(deliveries, ({ id }) => id)].map(discardForJob));
       this.#acknowledge(buffer, outdated.flat());
+      // A job whose record other code has deleted must not hold back its key.
+      if (this.#order !== undefined) for (const id of missingIds) await this.#order.leave(buffer, id);
     });
   }
 
@@ -234,6 +277,7 @@ export class JobStore {
       if (!(await this.#end(buffer, attempt))) throw explainLostJob(attempt.id);
       // The job is deleted first, so that `work` can add another with its id.
       buffer.delete(key);
+      if (this.#order !== undefined) await this.#order.leave(buffer, attempt.id);
       return await work(tx);
     });
   }
@@ -242,12 +286,12 @@ export class JobStore {
   fail(attempt: JobAttempt, failure: JobFailure): Promise<void> {
     return attempt.attempts >= this.policy.attempts
       ? this.markDead(attempt, failure)
-      : this.#reschedule(attempt, computeJobBackoffMs(this.policy, attempt.attempts));
+      : this.#reschedule(attempt, computeJobBackoffMs(this.policy, attempt.attempts), failure);
   }
 
   /** Returns a job to the queue without counting the attempt. */
-  release(attempt: JobAttempt): Promise<void> {
-    return this.#reschedule({ ...attempt, attempts: attempt.attempts - 1 }, 0);
+  release(attempt: JobAttempt, delayMs = 0, failure?: JobFailure): Promise<void> {
+    return this.#reschedule({ ...attempt, attempts: attempt.attempts - 1 }, delayMs, failure);
   }
 
   /** Like `release`, for a job whose value the worker does not accept. */
@@ -295,7 +339,7 @@ export class JobStore {
       const job = await this.load(buffer, id);
       if (job?.state !== 'dead') return false;
       buffer.addCommand(this.toKey('dead'), 'ZREM', [id]);
-      this.schedule(buffer, id, { raw: job.raw, attempts: 0 }, 0);
+      this.#enqueue(buffer, id, job.raw, await this.#order?.findBlockedTicket(buffer, id));
       return true;
     });
   }
@@ -304,8 +348,42 @@ export class JobStore {
     return this.#transact((buffer) => this.remove(buffer, id));
   }
 
-  /** The delivery of a ready job stays, until a worker finds it outdated (`outdated-deliveries.ts`). */
+  /** Removes a job from both lanes, since a client of 0.9 may have added an id that the ordered lane has. */
   async remove(buffer: TransactionBuffer, id: string): Promise<boolean> {
+    const wasHere = await this.#removeFromLane(buffer, id);
+    return (await this.removeFromOtherLane(buffer, id)) || wasHere;
+  }
+
+  removeFromOtherLane(buffer: TransactionBuffer, id: string): Promise<boolean> {
+    const { otherLane } = this;
+    otherLane.#assumeAbsent(buffer, `job:${id}`);
+    if (otherLane.#order !== undefined) otherLane.#assumeAbsent(buffer, `link:${id}`);
+    return otherLane.#removeFromLane(buffer, id);
+  }
+
+  /** Returns the lane that has a job with this id. */
+  async findLane(buffer: TransactionBuffer, id: string): Promise<JobStore | undefined> {
+    if (await buffer.has(this.toKey(`job:${id}`))) return this;
+    const { otherLane } = this;
+    otherLane.#assumeAbsent(buffer, `job:${id}`);
+    return (await buffer.has(otherLane.toKey(`job:${id}`))) ? otherLane : undefined;
+  }
+
+  /** The other lane has jobs only while the option changes, so a first run saves the read, and leaves the check to its commit. */
+  #assumeAbsent(buffer: TransactionBuffer, part: LanePart): void {
+    if (buffer.isFirstRun) buffer.assume(this.toKey(part), undefined);
+  }
+
+  async #removeFromLane(buffer: TransactionBuffer, id: string): Promise<boolean> {
+    const hadRecord = await this.removeRecord(buffer, id);
+    const hadPosition = (await this.#order?.leave(buffer, id)) === true;
+    // Other code has deleted the record, which named the job's collection.
+    if (hadPosition && !hadRecord) buffer.addCommand(this.toKey('dead'), 'ZREM', [id]);
+    return hadRecord || hadPosition;
+  }
+
+  /** The delivery of a ready job stays, until a worker finds it outdated (`outdated-deliveries.ts`). An ordered job keeps its position. */
+  async removeRecord(buffer: TransactionBuffer, id: string): Promise<boolean> {
     const job = await this.load(buffer, id);
     if (job === undefined) return false;
     if (job.state !== 'ready') buffer.addCommand(this.toKey(job.state), 'ZREM', [id]);
@@ -314,9 +392,9 @@ export class JobStore {
     return true;
   }
 
-  #reschedule(attempt: JobAttempt, delayMs: number): Promise<void> {
+  #reschedule(attempt: JobAttempt, delayMs: number, failure: JobFailure | undefined): Promise<void> {
     return this.#transact(async (buffer) => {
-      if (await this.#end(buffer, attempt)) this.schedule(buffer, attempt.id, attempt, delayMs);
+      if (await this.#end(buffer, attempt)) this.schedule(buffer, attempt.id, attempt, delayMs, failure);
     });
   }
 

@@ -9,14 +9,18 @@ import type { AddJobOptions } from './producer.js';
 import type { JobListOptions, JobState, QueueOptions, WorkOptions } from './types.js';
 
 export type JobPolicy = Required<Pick<QueueOptions, 'attempts' | 'backoffMs' | 'leaseMs' | 'whenInvalid'>> &
-  Pick<QueueOptions, 'timeoutMs'>;
+  Pick<QueueOptions, 'timeoutMs'> & { readonly orderedBy: string | undefined };
 
-const QUEUE_OPTIONS = new KnownOptions<QueueOptions>('queue', {
+/** The options of a queue with any value. */
+type AnyQueueOptions = Omit<QueueOptions, 'orderedBy'> & { readonly orderedBy?: string | undefined };
+
+const QUEUE_OPTIONS = new KnownOptions<AnyQueueOptions>('queue', {
   attempts: true,
   backoffMs: true,
   leaseMs: true,
   timeoutMs: true,
   whenInvalid: true,
+  orderedBy: true,
   codec: true,
   upgrade: true,
 });
@@ -35,7 +39,7 @@ const LIST_OPTIONS = new KnownOptions<JobListOptions & Record<'token', unknown>>
 });
 const WORK_OPTIONS = new KnownOptions<WorkOptions>('work', { concurrency: true, onError: true });
 const STOP_OPTIONS = new KnownOptions<{ waitMs: number }>('stop', { waitMs: true });
-export const LIVE_JOB_STATES = ['running', 'ready', 'delayed'] as const;
+export const LIVE_JOB_STATES = ['running', 'ready', 'delayed', 'blocked'] as const;
 const HOUR_MS = 3_600_000;
 const MAX_DELAY_MS = 1e15;
 /** Node.js fires longer timers at once. */
@@ -52,12 +56,15 @@ function parseDuration(name: string, valueMs: number): number {
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a number of milliseconds up to ${MAX_DELAY_MS}`);
 }
 
-export function parseJobPolicy(options: QueueOptions | undefined): JobPolicy {
+export function parseJobPolicy(options: AnyQueueOptions | undefined): JobPolicy {
   QUEUE_OPTIONS.check(options);
-  const { timeoutMs, whenInvalid = 'wait' } = options ?? {};
+  const { timeoutMs, orderedBy, whenInvalid = 'wait' } = options ?? {};
   if (whenInvalid !== 'dead' && whenInvalid !== 'wait')
     throw new QuoinError('WRONG_ARGUMENTS', "whenInvalid must be 'dead' or 'wait'");
+  if (orderedBy !== undefined && (typeof orderedBy !== 'string' || orderedBy === ''))
+    throw new QuoinError('WRONG_ARGUMENTS', 'orderedBy must be the name of one field');
   return {
+    orderedBy,
     whenInvalid,
     timeoutMs: timeoutMs === undefined ? undefined : checkWhole('timeoutMs', timeoutMs, 1, LONGEST_TIMER_MS),
     attempts: checkWhole('attempts', options?.attempts ?? 5, 1, Number.MAX_SAFE_INTEGER),
@@ -78,9 +85,19 @@ export function checkJobId(id: string): string {
   );
 }
 
-export function parseJobDelay(options: AddJobOptions | undefined): number {
+export function parseJobDelay(options: AddJobOptions | undefined, { orderedBy }: JobPolicy): number {
   ADD_OPTIONS.check(options);
-  return parseDuration('delayMs', options?.delayMs ?? 0);
+  const delayMs = parseDuration('delayMs', options?.delayMs ?? 0);
+  if (delayMs === 0 || orderedBy === undefined) return delayMs;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    'a queue with orderedBy takes no delayMs, because the job would hold back the later ones of its key',
+    { remedy: 'Add the delayed job to another queue, whose handler adds it to this one.' },
+  );
+}
+
+export function parseRetryDelay(delayMs: number): number {
+  return parseDuration('the delayMs of a RetryJobError', delayMs);
 }
 
 /** Returns undefined if the caller has not chosen. */
@@ -97,7 +114,7 @@ export function parseJobStates(options: JobListOptions | undefined): readonly Jo
   const state = options?.state;
   if (state === undefined) return LIVE_JOB_STATES;
   if (state === 'dead' || LIVE_JOB_STATES.includes(state)) return [state];
-  throw new QuoinError('WRONG_ARGUMENTS', "state must be 'ready', 'running', 'delayed' or 'dead'");
+  throw new QuoinError('WRONG_ARGUMENTS', "state must be 'ready', 'running', 'delayed', 'blocked' or 'dead'");
 }
 
 export function parseConcurrency(options: WorkOptions | undefined): number {

@@ -9,7 +9,7 @@ export interface AddJobOptions extends ChangeOptions {
    * attempts. `false` keeps the earlier job, and adds nothing. Default: `add` rejects, unless an equal job has not started.
    */
   readonly replace?: boolean;
-  /** The job starts no earlier than this many milliseconds from now. A negative delay counts as 0. Default: 0. */
+  /** The job starts no earlier than this many milliseconds from now. A negative delay counts as 0. A queue with `orderedBy` rejects a delay. Default: 0. */
   readonly delayMs?: number;
 }
 

@@ -1,6 +1,6 @@
 /** The handle of a queue. Its methods are described in `types.ts`. */
 
-import type { JobContent, JobFailure, JobRecord } from '../../base/job-record.js';
+import type { JobContent, JobNotes } from '../../base/job-record.js';
 import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import { JsonFormat } from '../json/json-format.js';
@@ -18,7 +18,8 @@ import {
 } from '../transactions/structures.js';
 import type { ReportJobError } from './execution.js';
 import { describeJobFailure, toReportedError } from './failures.js';
-import { getJobState, listJobRecords } from './job-listing.js';
+import { countJobs, type FoundJob, findJobInLane, listJobRecords } from './job-listing.js';
+import { toOrderKey } from './job-order.js';
 import { JobStore } from './job-store.js';
 import {
   checkJobId,
@@ -72,7 +73,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     bucket: StructureBucket,
     name: string,
     schema: StandardSchema<Input, Value>,
-    options: QueueOptions | undefined,
+    options: QueueOptions<Value> | undefined,
   ) {
     this.name = checkStructureName('a queue', name);
     this.bucketName = bucket.name;
@@ -113,25 +114,35 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     value: Input,
     options: AddJobOptions | undefined,
   ): (buffer: TransactionBuffer) => Promise<string | undefined> {
-    const delayMs = parseJobDelay(options);
+    const delayMs = parseJobDelay(options, this.#jobs.policy);
     const replaces = parseJobReplacement(options);
     const givenId = options?.id;
     const id = givenId === undefined ? this.#jobs.bucket.clock.runtime.createUniqueId() : checkJobId(givenId);
     const key = this.#jobs.toKey(`job:${id}`);
     const encoding = (async () => await this.#format.encode(key, value))();
     encoding.catch(() => undefined);
+    const { orderedBy } = this.#jobs.policy;
+    let orderKey: string | undefined;
     return async (buffer) => {
       const raw = await encoding;
+      // The key is taken from what the handler will get, so defaults and transforms count.
+      if (orderedBy !== undefined) orderKey ??= toOrderKey(this.name, orderedBy, await this.#decode(id, raw));
       if (!this.#isBucketChecked) await checkStructureBucket(this.#jobs.bucket, 'queue', buffer.signal);
       this.#isBucketChecked = true;
-      if (replaces === true) await this.#jobs.remove(buffer, id);
-      else if (givenId !== undefined && (await buffer.has(key))) {
-        const earlier = replaces === false ? undefined : await this.#jobs.load(buffer, id);
+      if (replaces === true) {
+        await this.#jobs.removeRecord(buffer, id);
+        await this.#jobs.removeFromOtherLane(buffer, id);
+      }
+      const lane =
+        replaces === true || givenId === undefined ? undefined : await this.#jobs.findLane(buffer, id);
+      if (lane !== undefined) {
+        const earlier = replaces === false ? undefined : await lane.load(buffer, id);
         if (earlier !== undefined)
           checkRepeatedJob(this.name, earlier, { id, raw, delayMs }, this.#jobs.bucket.clock.wallMs());
         return undefined;
       }
-      this.#jobs.schedule(buffer, id, { raw, attempts: 0 }, delayMs, delayMs === 0 ? {} : { delayMs });
+      if (orderKey !== undefined) await this.#jobs.append(buffer, id, raw, orderKey);
+      else this.#jobs.schedule(buffer, id, { raw, attempts: 0 }, delayMs, delayMs === 0 ? {} : { delayMs });
       return id;
     };
   }
@@ -160,28 +171,29 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   }
 
   async get(id: string, options?: CallOptions): Promise<QueuedJob<Value> | undefined> {
-    const { job } = await this.#withOptions(options).read(checkJobId(id));
-    return job && (await this.#describeQueued(id, job));
+    const jobs = this.#withOptions(options);
+    const found = (await findJobInLane(jobs, checkJobId(id))) ?? (await findJobInLane(jobs.otherLane, id));
+    return found && (await this.#describeQueued(found));
   }
 
   async *jobs(options?: JobListOptions): AsyncIterable<QueuedJob<Value>> {
     const states = parseJobStates(options);
-    const signal = options?.signal;
-    for await (const { id, job } of listJobRecords(this.#withOptions({ signal }), states, signal))
-      yield await this.#describeQueued(id, job);
+    for await (const found of listJobRecords(this.#withOptions({ signal: options?.signal }), states))
+      yield await this.#describeQueued(found);
   }
 
   async counts(options?: CallOptions): Promise<JobCounts> {
-    return await this.#withOptions(options).count();
+    return await countJobs(this.#withOptions(options));
   }
 
   async *dead(options?: CallOptions): AsyncIterable<DeadJob<Value>> {
-    for await (const { id, job } of listJobRecords(this.#withOptions(options), ['dead'], options?.signal))
-      if (job.state === 'dead') yield await this.#describeDead(id, job);
+    for await (const { id, job } of listJobRecords(this.#withOptions(options), ['dead']))
+      if (job.state === 'dead') yield await this.#describeFailed(id, job);
   }
 
   async retry(id: string, options?: ChangeOptions): Promise<boolean> {
-    return await this.#withOptions(options).retry(checkJobId(id));
+    const jobs = this.#withOptions(options);
+    return (await jobs.retry(checkJobId(id))) || (await jobs.otherLane.retry(id));
   }
 
   async delete(id: string, options?: ChangeOptions): Promise<boolean> {
@@ -198,16 +210,22 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     return { id, value: await this.#decode(id, raw).catch(() => undefined), raw, attempts };
   }
 
-  async #describeDead(id: string, job: JobContent & JobFailure): Promise<DeadJob<Value>> {
+  async #describeFailed(
+    id: string,
+    job: JobContent & JobNotes & { readonly error: string },
+  ): Promise<DeadJob<Value>> {
     const { error, details } = job;
     return { ...(await this.#describe(id, job)), error, ...(typeof details === 'string' && { details }) };
   }
 
-  async #describeQueued(id: string, job: JobRecord): Promise<QueuedJob<Value>> {
-    const content = await (job.state === 'dead' ? this.#describeDead(id, job) : this.#describe(id, job));
+  async #describeQueued({ id, job, state }: FoundJob): Promise<QueuedJob<Value>> {
+    const { error } = job;
+    const content = await (typeof error === 'string'
+      ? this.#describeFailed(id, { ...job, error })
+      : this.#describe(id, job));
     return {
       ...content,
-      state: getJobState(job),
+      state,
       ...(job.state === 'delayed' && { dueAt: new Date(job.dueMs) }),
     };
   }

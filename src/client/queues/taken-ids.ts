@@ -51,7 +51,7 @@ function hasSameTime(job: JobRecord, delayMs: number, nowMs: number): boolean {
 function describeDifference(job: JobRecord, { raw, delayMs }: NewJob, nowMs: number): string | undefined {
   const state = getJobState(job);
   if (state === 'dead' || state === 'running') return `is ${state}`;
-  if (job.attempts > 0) return 'has failed, and waits for its next attempt';
+  if (job.attempts > 0 || job.error !== undefined) return 'has failed, and waits for its next attempt';
   if (!hasSameValue(job.raw, raw)) return 'has another value';
   return hasSameTime(job, delayMs, nowMs) ? undefined : 'starts at another time';
 }

@@ -1,10 +1,17 @@
 /** The application's types for queues (`docs/develop/jobs.md`). */
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import type { JsonOptions } from '../json/options.js';
+import type { KeyPart } from '../tables/lookups/conditions.js';
+import type { FieldName } from '../tables/types.js';
 import type { Transaction } from '../transactions/types.js';
 import type { QueueProducer } from './producer.js';
 
-export interface QueueOptions extends Pick<JsonOptions, 'codec' | 'upgrade'> {
+export interface QueueOptions<Value = unknown> extends Pick<JsonOptions, 'codec' | 'upgrade'> {
+  /**
+   * The jobs that have the same value in this field run one after the other, in the order of their commits. A job that waits for a
+   * retry, or is dead, holds back the later ones. Default: jobs run in any order.
+   */
+  readonly orderedBy?: FieldName<Value, KeyPart> | undefined;
   /** How often a job is started before it is dead. Default: 5. */
   readonly attempts?: number;
   /** The pause after the first failure, in milliseconds. It doubles with each further one, up to an hour. Default: 1000. */
@@ -64,10 +71,10 @@ export interface DeadJob<Value> {
   readonly details?: string;
 }
 
-export type JobState = 'ready' | 'running' | 'delayed' | 'dead';
+export type JobState = 'ready' | 'running' | 'delayed' | 'blocked' | 'dead';
 
 export interface JobListOptions extends CallOptions {
-  /** Default: the running, ready and delayed jobs. */
+  /** Default: all jobs but the dead ones. */
   readonly state?: JobState | undefined;
 }
 
@@ -76,7 +83,7 @@ export interface QueuedJob<Value> extends Omit<DeadJob<Value>, 'error'> {
   readonly state: JobState;
   /** When a delayed job may start. */
   readonly dueAt?: Date;
-  /** The message of a dead job's last failure. */
+  /** The message of the last failure, if the job is dead or waits for a retry. */
   readonly error?: string;
 }
 
@@ -87,6 +94,8 @@ export interface JobCounts {
   /** The jobs that wait for their time, for their next attempt, or for a newer schema. */
   readonly delayed: number;
   readonly dead: number;
+  /** The jobs that wait for an earlier one of their key, which may be dead. A queue without `orderedBy` has this only if there are some. */
+  readonly blocked?: number;
 }
 
 export interface JobQueue<Input, Value = Input> extends QueueProducer<Input> {

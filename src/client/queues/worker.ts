@@ -19,13 +19,12 @@ import { isTransientError } from '../locks/lease.js';
 import { RENEWALS_PER_LEASE, startRenewals } from '../locks/renewals.js';
 import { onAbort, sleepOn, unlessAborted } from '../signals.js';
 import type { ApplicationClock, StartTimer } from '../timers.js';
-import { JobDeliveries } from './deliveries.js';
 import { JobExecution, type JobHandling } from './execution.js';
 import type { JobDelivery, JobStore } from './job-store.js';
 import { parseStopWait } from './options.js';
-import { RefusedJobReviews } from './refused-jobs.js';
 import { SuspectRounds, type TakePlan } from './suspect-rounds.js';
 import type { QueueWorker } from './types.js';
+import { type WorkerLane, WorkerLanes } from './worker-lanes.js';
 
 const PROMOTED_JOBS = 100;
 /** A random pause up to this long lets one worker promote a job before the others try, and bounds the rate of wake-ups. */
@@ -54,10 +53,9 @@ export class JobWorker<Value> implements QueueWorker {
   readonly #concurrency: number;
   readonly #closing: AbortSignal | undefined;
   readonly #forgetClosing: (() => void) | undefined;
-  readonly #deliveries: JobDeliveries;
+  readonly #lanes: WorkerLanes<Value>;
   readonly #rounds: SuspectRounds;
-  readonly #reviews: RefusedJobReviews;
-  /** The running jobs, by the ids of their entries. */
+  /** The running jobs, by their lanes and the ids of their entries. */
   readonly #running = new Map<string, JobExecution<Value>>();
   /** These jobs have outlasted the wait of a suspect. Later ones skip them, or a job that awaits many would wait a lease for each. */
   readonly #longRunning = new WeakSet<JobExecution<Value>>();
@@ -80,9 +78,8 @@ export class JobWorker<Value> implements QueueWorker {
     this.#concurrency = concurrency;
     this.#closing = closing;
     this.#forgetClosing = closing && onAbort(closing, () => this.#halt());
-    this.#deliveries = new JobDeliveries(jobs, closing);
+    this.#lanes = new WorkerLanes(handling, this.#stopping.signal, closing);
     this.#rounds = new SuspectRounds(jobs.policy.leaseMs);
-    this.#reviews = new RefusedJobReviews(jobs, handling.decode, this.#stopping.signal, closing);
     void this.#repeat(this.#stopping.signal, (signal) => this.#takeOrWait(signal));
     void this.#repeat(this.#stopping.signal, (signal) => this.#promoteAndWait(signal));
     void this.#repeat(this.#stopping.signal, (signal) => this.#reviewRefusedJobs(signal));
@@ -95,7 +92,8 @@ export class JobWorker<Value> implements QueueWorker {
       const before = this.#takenCount;
       await this.#drain();
       if (this.#stopping.signal.aborted) return;
-      await this.#reviews.reviewOnce();
+      await this.#lanes.discover();
+      await this.#reviewOnce();
       await this.#promoteDue();
       await this.#take(true);
       if (this.#takenCount === before) return;
@@ -171,7 +169,7 @@ export class JobWorker<Value> implements QueueWorker {
         ? unlessAborted(freed, signal)
         : this.#waitAtMost(freed, plan.waitMs, signal));
     }
-    if (!(await this.#take(false))) await this.#deliveries.wait(signal);
+    if (!(await this.#take(false))) await this.#lanes.wait();
   }
 
   /** Fills the free slots, after any earlier call. Returns whether more jobs may be ready. */
@@ -179,13 +177,15 @@ export class JobWorker<Value> implements QueueWorker {
     const taking = this.#lastTake.then(async () => {
       const { limit, isNewFirst } = this.#planTake();
       if (limit === 0 || this.#stopping.signal.aborted) return true;
-      const deliveries = await this.#deliveries.fetch(limit, { mustClaim, isNewFirst });
+      const fetched = await this.#lanes.fetch(limit, { mustClaim, isNewFirst });
+      if (fetched === undefined) return false;
+      const { lane, deliveries } = fetched;
       invariant(
         deliveries.length === 1 || deliveries.every(({ isSuspect }) => isSuspect !== true),
         'a suspect is claimed by itself',
       );
-      for (const delivery of deliveries) this.#execute(delivery);
-      return deliveries.length > 0;
+      for (const delivery of deliveries) this.#execute(lane, delivery);
+      return true;
     });
     this.#lastTake = taking.catch(() => undefined);
     return taking;
@@ -195,7 +195,7 @@ export class JobWorker<Value> implements QueueWorker {
     return this.#rounds.planTake({
       nowMs: this.#clock.monotonicMs(),
       freeSlots: this.#freeSlots,
-      hasExpired: this.#deliveries.hasExpired,
+      hasExpired: this.#lanes.hasExpired,
       hasNeighbours: () => this.#listNeighbours().length > 0,
       hasOrdinaryJobs: () => [...this.#running.values()].some(({ delivery }) => delivery.isSuspect !== true),
     });
@@ -205,17 +205,17 @@ export class JobWorker<Value> implements QueueWorker {
     return [...this.#running.values()].filter((running) => !this.#longRunning.has(running));
   }
 
-  #execute(delivery: JobDelivery): void {
-    const { entryId } = delivery;
+  #execute(lane: WorkerLane<Value>, delivery: JobDelivery): void {
+    const name = `${lane.handling.jobs.lane} ${delivery.entryId}`;
     this.#takenCount++;
     // A worker that was paused can claim its own job, which only renews the lease.
-    if (this.#running.has(entryId)) return;
+    if (this.#running.has(name)) return;
     invariant(this.#freeSlots > 0, 'a worker takes no more jobs than it has slots');
     const execution =
       delivery.isSuspect === true
-        ? this.#executeAlone(delivery)
-        : new JobExecution(this.#handling, this.#deliveries, delivery);
-    this.#running.set(entryId, execution);
+        ? this.#executeAlone(lane, delivery)
+        : new JobExecution(lane.handling, lane.deliveries, delivery);
+    this.#running.set(name, execution);
     this.#busySlots++;
     if (this.#halting.signal.aborted) execution.stop();
     void execution.handled.then(() => {
@@ -224,12 +224,12 @@ export class JobWorker<Value> implements QueueWorker {
       this.#onFreeSlot?.();
     });
     void execution.ended.then(() => {
-      this.#running.delete(entryId);
+      this.#running.delete(name);
       this.#onFreeSlot?.();
     });
   }
 
-  #executeAlone(delivery: JobDelivery): JobExecution<Value> {
+  #executeAlone(lane: WorkerLane<Value>, delivery: JobDelivery): JobExecution<Value> {
     const { leaseMs } = this.#jobs.policy;
     const { signal } = this.#stopping;
     const sinceMs = this.#clock.monotonicMs();
@@ -237,7 +237,7 @@ export class JobWorker<Value> implements QueueWorker {
     const neighbours = this.#listNeighbours();
     const drained = Promise.all(neighbours.map(({ ended }) => ended));
     const mayStart = this.#waitAtMost(drained, leaseMs, signal).then(() => !signal.aborted);
-    const execution = new JobExecution(this.#handling, this.#deliveries, delivery, mayStart);
+    const execution = new JobExecution(lane.handling, lane.deliveries, delivery, mayStart);
     void mayStart.then(async () => {
       for (const neighbour of neighbours) this.#longRunning.add(neighbour);
       await this.#waitAtMost(execution.ended, leaseMs, signal);
@@ -250,13 +250,18 @@ export class JobWorker<Value> implements QueueWorker {
 
   /** Returns the time at which the next delayed job is due. */
   async #promoteDue(): Promise<number> {
-    const delayed = this.#jobs.bucket.sortedSet(this.#jobs.toKey('delayed')).bytes();
+    const lanes = this.#lanes.open.map(({ handling }) => this.#promoteDueInLane(handling.jobs));
+    return Math.min(...(await Promise.all(lanes)));
+  }
+
+  async #promoteDueInLane(jobs: JobStore): Promise<number> {
+    const delayed = jobs.bucket.sortedSet(jobs.toKey('delayed')).bytes();
     for (;;) {
       const first = await delayed.slice(0, PROMOTED_JOBS, { signal: this.#closing });
       const due = first.filter(({ score }) => score <= this.#clock.wallMs());
       if (due.length === 0 || this.#stopping.signal.aborted)
         return first[0]?.score ?? Number.POSITIVE_INFINITY;
-      await this.#jobs.promote(due.map(({ member }) => member));
+      await jobs.promote(due.map(({ member }) => member));
     }
   }
 
@@ -264,7 +269,12 @@ export class JobWorker<Value> implements QueueWorker {
     const { bucket, policy } = this.#jobs;
     const key = this.#jobs.toKey('wake');
     // The id is read first, so a job that is delayed during the promotion ends the wait.
-    const args = ['BLOCK', '0', 'STREAMS', key, await bucket.stream(key).lastId({ signal })];
+    const lastId = await bucket.stream(key).lastId({ signal });
+    await this.#lanes.discover();
+    // The first delivery of the ordered lane ends the wait too.
+    const orderedKey = this.#lanes.unopened?.toKey('ready');
+    const streams = orderedKey === undefined ? [key, lastId] : [key, orderedKey, lastId, '0'];
+    const args = ['BLOCK', '0', 'STREAMS', ...streams];
     // The wait is bounded, because the wall clock may be set meanwhile.
     const waitMs = Math.min((await this.#promoteDue()) - this.#clock.wallMs(), policy.leaseMs);
     await new CollectionKey(bucket, key).waitUntilReady(
@@ -277,9 +287,14 @@ export class JobWorker<Value> implements QueueWorker {
   }
 
   async #reviewRefusedJobs(signal: AbortSignal): Promise<void> {
-    await this.#reviews.reviewOnce();
+    await this.#lanes.discover();
+    await this.#reviewOnce();
     await sleepOn(this.#clock, REVIEW_EVERY_MS, signal);
-    if (!signal.aborted) await this.#reviews.reviewOldest();
+    for (const { reviews } of this.#lanes.open) if (!signal.aborted) await reviews.reviewOldest();
+  }
+
+  async #reviewOnce(): Promise<void> {
+    for (const { reviews } of this.#lanes.open) await reviews.reviewOnce();
   }
 
   /** The renewals do not wait for these reads, which may be as slow as writes. */
@@ -298,11 +313,16 @@ export class JobWorker<Value> implements QueueWorker {
       leaseMs,
       sinceMs: renewedAtMs,
       signal,
-      renew: () => {
-        const entryIds = [...this.#running].flatMap(([entryId, { isOutdated }]) =>
-          isOutdated ? [] : entryId,
-        );
-        return this.#deliveries.renew(entryIds, signal);
+      renew: async () => {
+        const current = [...this.#running.values()].filter(({ isOutdated }) => !isOutdated);
+        const renewals = this.#lanes.open.map(({ deliveries }) => {
+          const own = current.filter((execution) => execution.deliveries === deliveries);
+          return deliveries.renew(
+            own.map(({ delivery }) => delivery.entryId),
+            signal,
+          );
+        });
+        await Promise.all(renewals);
       },
       onRenewed: (sentAtMs) => {
         renewedAtMs = sentAtMs;

@@ -1,6 +1,6 @@
-/** What other views say of tables and queues: the overview of dead jobs, and the key editor of the keys that they own. */
+/** What other views say of tables and queues: the overview of troubled queues, and the key editor of the keys that they own. */
 import { useMemo } from 'preact/hooks';
-import { DeadJobCounter } from '../../client/inspection/queues.js';
+import { TroubledQueueFinder } from '../../client/inspection/queues.js';
 import { shorten } from '../bytes.js';
 import type { OpenedKey } from '../opened-key.js';
 import { Checkbox } from '../parts/controls.js';
@@ -9,6 +9,7 @@ import { useLoaded } from '../polling.js';
 import { linkTo } from '../route.js';
 import { openPageBucket } from './page-client.js';
 import { formatAmount, OVERVIEW_POLL_MS } from './parts.js';
+import { useQueueProblem } from './queue-problems.js';
 
 const RISKS = {
   table:
@@ -17,32 +18,49 @@ const RISKS = {
 };
 
 /** A bucket that does not respond gets no notice, since the cluster's verdict reports it. */
-export function DeadJobsNotice({ bucket }: { readonly bucket: string }) {
-  const counter = useMemo(() => new DeadJobCounter(), []);
+export function QueueNotices({ bucket }: { readonly bucket: string }) {
+  const finder = useMemo(() => new TroubledQueueFinder(), []);
   const { items = [], next } =
-    useLoaded(() => counter.count(openPageBucket(bucket)), [], OVERVIEW_POLL_MS).value ?? {};
-  const total = items.reduce((sum, { dead }) => sum + dead, 0);
-  if (total === 0)
+    useLoaded(() => finder.find(openPageBucket(bucket)), [], OVERVIEW_POLL_MS).value ?? {};
+  useQueueProblem(items.length > 0);
+  if (items.length === 0)
     return next === undefined ? null : (
       <p class="muted facts">
-        Bucket {bucket} has too many <a href={linkTo('queues', bucket)}>queues</a> to check them all for dead
-        jobs here.
+        Bucket {bucket} has too many <a href={linkTo('queues', bucket)}>queues</a> to check them all here.
       </p>
     );
+  const withDeadJobs = items.filter(({ dead }) => dead > 0);
+  const total = withDeadJobs.reduce((sum, { dead }) => sum + dead, 0);
+  const stuck = items.filter(({ problems }) => problems.some((problem) => problem !== 'dead jobs'));
   return (
-    <Notice
-      kind="warning"
-      title={`${next === undefined ? '' : 'At least '}${formatAmount(total, 'dead job')} in bucket ${bucket}`}
-    >
-      <p class="links">
-        See the errors, and retry:{' '}
-        {items.map(({ name, dead }) => (
-          <a key={name} href={linkTo('queues', bucket, { name })}>
-            {name} ({dead.toLocaleString('en')})
-          </a>
-        ))}
-      </p>
-    </Notice>
+    <>
+      {stuck.length > 0 && (
+        <Notice kind="warning" title={`Jobs do not advance in bucket ${bucket}`}>
+          <p class="links">
+            {stuck.map(({ name, problems }) => (
+              <a key={name} href={linkTo('queues', bucket, { name })}>
+                {name} ({problems.join(', ')})
+              </a>
+            ))}
+          </p>
+        </Notice>
+      )}
+      {total > 0 && (
+        <Notice
+          kind="warning"
+          title={`${next === undefined ? '' : 'At least '}${formatAmount(total, 'dead job')} in bucket ${bucket}`}
+        >
+          <p class="links">
+            See the errors, and retry:{' '}
+            {withDeadJobs.map(({ name, dead }) => (
+              <a key={name} href={linkTo('queues', bucket, { name })}>
+                {name} ({dead.toLocaleString('en')})
+              </a>
+            ))}
+          </p>
+        </Notice>
+      )}
+    </>
   );
 }
 

@@ -1,6 +1,7 @@
-/** The queues of a bucket with their counts, and the dead jobs of one. */
+/** The queues of a bucket with their counts and problems, and the dead jobs of one. */
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
+import { formatAge } from '../../api/status/figures.js';
 import {
   type InspectedJob,
   type InspectedQueue,
@@ -10,6 +11,7 @@ import {
 } from '../../client/inspection/queues.js';
 import { visibleValue } from '../bytes.js';
 import { useLoaded } from '../polling.js';
+import { type ButtonDenial, denyButton, fetchDeniedCommands } from '../rights.js';
 import { JobRetries } from './job-retries.js';
 import { openPageBucket } from './page-client.js';
 import {
@@ -24,14 +26,22 @@ import {
   type StructureProps,
   StructureView,
 } from './parts.js';
+import { QueueProblems, useQueueProblem } from './queue-problems.js';
 
 const POLL_MS = 5000;
+/** After rows have moved, a click within this time was aimed at another job. */
+const SETTLE_MS = 1000;
 const STATES = [
   ['ready', 'Ready'],
   ['running', 'Running'],
   ['delayed', 'Delayed'],
+  ['blocked', 'Blocked'],
   ['dead', 'Dead'],
 ] as const;
+const FIGURES = [...STATES, ['expiredLeases', 'Expired leases'], ['refused', 'Refused']] as const;
+const BAD_FIGURES: ReadonlySet<string> = new Set(['dead', 'expiredLeases', 'refused']);
+/** A retry runs these on the keys of its queue. */
+const RETRY_COMMANDS = ['set', 'zrem', 'xadd'];
 const COLUMNS = ['ID', 'Error', 'Attempts', 'Failed'];
 
 interface DeadProps {
@@ -39,13 +49,14 @@ interface DeadProps {
   readonly deadCount: number;
 }
 
-function RetryAll({ retries, deadCount }: DeadProps) {
+function RetryAll({ retries, deadCount, denial }: DeadProps & { readonly denial: ButtonDenial }) {
   const { state, action } = retries;
   if (state.value === 'idle')
     return (
       <button
         type="button"
         disabled={action.isBusy.value || deadCount === 0}
+        {...denial}
         onClick={() => {
           state.value = 'confirming';
         }}
@@ -70,7 +81,14 @@ function RetryAll({ retries, deadCount }: DeadProps) {
   );
 }
 
-function JobRow({ job, retries }: { readonly job: InspectedJob; readonly retries: JobRetries }) {
+interface JobRowProps {
+  readonly job: InspectedJob;
+  readonly retries: JobRetries;
+  readonly isSettled: boolean;
+  readonly denial: ButtonDenial;
+}
+
+function JobRow({ job, retries, isSettled, denial }: JobRowProps) {
   const { id, error, details = error, attempts, failedAt, raw } = job;
   const fields = {
     ID: id,
@@ -96,7 +114,8 @@ function JobRow({ job, retries }: { readonly job: InspectedJob; readonly retries
         <button
           type="button"
           class="retry"
-          disabled={retries.action.isBusy.value}
+          disabled={retries.action.isBusy.value || !isSettled}
+          {...denial}
           onClick={() => void retries.retry(id)}
         >
           Retry
@@ -106,15 +125,32 @@ function JobRow({ job, retries }: { readonly job: InspectedJob; readonly retries
   );
 }
 
-/** The list is not polled: a row that moved under the pointer would make the user retry the wrong job. */
+/** Returns false for a moment after the rows have changed, so that one which moves under the pointer is not retried by mistake. */
+function useSettledRows(jobs: readonly InspectedJob[] | undefined): boolean {
+  const order = jobs && JSON.stringify(jobs.map(({ id }) => id));
+  const settled = useSignal<string | undefined>(undefined);
+  useEffect(() => {
+    if (settled.value === undefined) settled.value = order;
+    const timer = setTimeout(() => {
+      settled.value = order;
+    }, SETTLE_MS);
+    return () => clearTimeout(timer);
+  }, [order]);
+  return settled.value === order;
+}
+
 function DeadJobs({ bucket, name, retries, deadCount }: StructureProps & DeadProps) {
   const positions = useSignal<readonly string[]>([]);
   const after = positions.value.at(-1);
   const page = useLoaded(
     () => readDeadJobPage(openPageBucket(bucket), name, { after, limit: GRID_ROWS, reverse: true }),
-    [after, retries.revision.value, deadCount === 0],
+    [after, retries.revision.value, deadCount],
+    POLL_MS,
   );
   const jobs = page.value?.items;
+  const isSettled = useSettledRows(jobs) && !page.isLoading;
+  const denied = useLoaded(() => fetchDeniedCommands(bucket, `queue:${name}:dead`, RETRY_COMMANDS), []);
+  const denial = denyButton(denied.value ?? [], RETRY_COMMANDS);
   const { isFailure, text } = retries.action.outcome.value;
   return (
     <>
@@ -126,7 +162,7 @@ function DeadJobs({ bucket, name, retries, deadCount }: StructureProps & DeadPro
         <button type="button" class="end" onClick={() => retries.revision.value++}>
           Refresh
         </button>
-        <RetryAll retries={retries} deadCount={deadCount} />
+        <RetryAll {...{ retries, deadCount, denial }} />
       </div>
       <LoadState {...page} />
       {jobs?.length === 0 && <p class="empty">No dead jobs here.</p>}
@@ -145,7 +181,7 @@ function DeadJobs({ bucket, name, retries, deadCount }: StructureProps & DeadPro
             </thead>
             <tbody>
               {jobs.map((job) => (
-                <JobRow key={job.id} job={job} retries={retries} />
+                <JobRow key={job.id} {...{ job, retries, isSettled, denial }} />
               ))}
             </tbody>
           </table>
@@ -155,6 +191,9 @@ function DeadJobs({ bucket, name, retries, deadCount }: StructureProps & DeadPro
     </>
   );
 }
+
+const formatDueAge = ({ oldestDueMs }: InspectedQueue): string =>
+  oldestDueMs === 0 ? '–' : formatAge(oldestDueMs);
 
 function QueueDetails({ bucket, name }: StructureProps) {
   const retries = useMemo(() => new JobRetries({ bucket, name }), []);
@@ -169,15 +208,20 @@ function QueueDetails({ bucket, name }: StructureProps) {
   return (
     <>
       <LoadState {...queue} />
+      <QueueProblems queue={counts} />
       <dl class="figures">
-        {STATES.map(([state, title]) => (
+        {FIGURES.map(([state, title]) => (
           <div key={state}>
             <dt>{title}</dt>
-            <dd class={state === 'dead' && counts.dead > 0 ? 'failure' : ''}>
+            <dd class={BAD_FIGURES.has(state) && counts[state] > 0 ? 'failure' : ''}>
               {counts[state].toLocaleString('en')}
             </dd>
           </div>
         ))}
+        <div>
+          <dt>Oldest due job</dt>
+          <dd>{formatDueAge(counts)}</dd>
+        </div>
       </dl>
       <DeadJobs {...{ bucket, name, retries }} deadCount={counts.dead} />
     </>
@@ -185,6 +229,8 @@ function QueueDetails({ bucket, name }: StructureProps) {
 }
 
 function QueueCells({ item }: { readonly item: InspectedQueue }) {
+  const hasProblem = item.problems.length > 0;
+  useQueueProblem(hasProblem);
   return (
     <>
       {STATES.map(([state]) => (
@@ -192,6 +238,8 @@ function QueueCells({ item }: { readonly item: InspectedQueue }) {
           {item[state].toLocaleString('en')}
         </td>
       ))}
+      <td>{formatDueAge(item)}</td>
+      <td class={hasProblem ? 'failure' : 'good'}>{item.problems.join(', ') || 'ok'}</td>
     </>
   );
 }
@@ -199,7 +247,7 @@ function QueueCells({ item }: { readonly item: InspectedQueue }) {
 export const QUEUE_LISTING: Listing<InspectedQueue> = {
   kind: 'queue',
   title: 'Queues',
-  columns: STATES.map(([, title]) => title),
+  columns: [...STATES.map(([, title]) => title), 'Oldest due', 'Status'],
   list: listQueues,
   Cells: QueueCells,
 };

@@ -15,7 +15,7 @@ import { Notice, WithCommands } from '../parts/notice.js';
 import { ProgressBar } from '../parts/progress.js';
 import { chooseHue, Ring } from '../parts/ring.js';
 import { mayReadBucket } from '../rights.js';
-import { DeadJobsNotice } from '../structures/notices.js';
+import { QueueNotices } from '../structures/notices.js';
 import { StructureSummaries } from '../structures/summaries.js';
 
 function Problems({ verdict, remarks: warnings }: Overview) {
@@ -264,7 +264,7 @@ export function OverviewView() {
     <>
       <Problems {...value} />
       {orderedBuckets.map((name) => (
-        <DeadJobsNotice key={name} bucket={name} />
+        <QueueNotices key={name} bucket={name} />
       ))}
       <Stats {...value} />
       <Charts />

@@ -59,9 +59,11 @@ test('tables and queues are listed', async () => {
     'tickets.v-2  owner, part  -        -',
     '',
   ]);
+  const none = { ready: 0, running: 0, delayed: 0, blocked: 0, dead: 0, expiredLeases: 0, refused: 0 };
+  const problems = expect.arrayContaining(['dead jobs']) as unknown;
   expect(await readJson('queue list')).toEqual([
-    { name: 'mails', ready: 1, running: 0, delayed: 0, dead: 3 },
-    { name: 'reminders', ready: 0, running: 0, delayed: 1, dead: 0 },
+    { ...none, name: 'mails', ready: 1, dead: 3, oldestDueMs: expect.any(Number) as unknown, problems },
+    { ...none, name: 'reminders', delayed: 1, oldestDueMs: 0, problems: [] },
   ]);
 });
 

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { QuoinError } from '../../../src/base/errors.js';
 import { BucketSortedSet } from '../../../src/client/collections/sorted-set.js';
 import { JobDeliveries } from '../../../src/client/queues/deliveries.js';
+import { countJobs } from '../../../src/client/queues/job-listing.js';
 import { type JobAttempt, JobStore } from '../../../src/client/queues/job-store.js';
 import { computeJobBackoffMs, parseJobPolicy } from '../../../src/client/queues/options.js';
 import { PermanentJobError } from '../../../src/client/queues/permanent-job-error.js';
@@ -31,8 +32,8 @@ async function openQueue(jobCount: number, given: QueueOptions = {}) {
   // Fake nodes cannot wait.
   vi.spyOn(bucket, 'waitUntilReady').mockImplementation(async ({ name, args }, waitMs, signal) => {
     await abortableDelay(Math.min(waitMs, POLL_MS), signal);
-    if (name === 'XREADGROUP') return (await jobs.count()).ready > 0;
-    return (await other.stream('queue:q:wake').lastId()) !== String(args.at(-1));
+    if (name === 'XREADGROUP') return (await countJobs(jobs)).ready > 0;
+    return (await other.stream('queue:q:wake').lastId()) !== String(args.at(-2));
   });
   for (let value = 0; value < jobCount; value++) await queue.add(value, { id: String(value) });
   const started: (RunningJob<number> & { readonly atMs: number })[] = [];

@@ -66,11 +66,13 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     [1, 30],
     [50, 200],
   ])('with a concurrency of %i, one write fetches that many jobs', async (concurrency, jobs) => {
-    const { runJobs } = await openQueue(way);
+    const { bucket, runJobs } = await openQueue(way);
+    // Only a queue's first worker records its lease.
+    await bucket.set('queue:q:lease', '3600000');
     const { commands, errors } = await runJobs(listNumbers(jobs), concurrency);
-    // The worker also creates its group, completes its last jobs, and looks once for delayed and lost ones.
+    // The worker also creates its group, completes its last jobs, reads the lease, and looks for delayed, lost and ordered ones.
     expect(commands.filter(({ isWrite }) => isWrite)).toHaveLength(jobs / concurrency + 2);
-    expect(commands.filter(({ isWrite }) => !isWrite).length).toBeLessThanOrEqual(4);
+    expect(commands.filter(({ isWrite }) => !isWrite).length).toBeLessThanOrEqual(7);
     expect(errors).toEqual([]);
   });
 
@@ -127,7 +129,7 @@ describe('ACL rules', () => {
 
   test.each([
     ['~queue:q:*', true],
-    ['~queue:q:[rdw]* ~queue:q:job:a*', false],
+    ['~queue:q:[rdwo]* ~queue:q:job:a*', false],
   ])('a worker with %s runs its jobs', async (rules, usesCommand) => {
     const { runJobs } = await openQueue('the Redis protocol', `+@all ~? ${rules}`);
     const { commands, errors } = await runJobs(listNumbers(3), 1);

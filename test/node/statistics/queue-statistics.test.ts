@@ -100,6 +100,35 @@ test('keys of other programs are no queues, and queues beyond the limit are repo
   expect(measure()).toMatchObject({ queues: { length: LIMITS.maxQueuesInMetrics }, isTruncated: true });
 });
 
+test('drained queues hide no queue with jobs, and a dead job comes before a ready one', async () => {
+  const { world, submit, addJob, measure } = await startNodes();
+  const drain = (name: string) =>
+    submit('xgroup', 'create', `queue:${name}:ready`, 'workers', '0', 'mkstream');
+  const names = Array.from({ length: LIMITS.maxQueuesInMetrics }, (_, number) => `export-${number}`);
+  for (const name of [...names, 'mails']) drain(name);
+  submit('zadd', 'queue:mails:dead', '1', 'a');
+  await world.pass(1000);
+  const readLast = () => [measure().queues.at(-1)?.queue, measure().isTruncated];
+  expect(readLast()).toEqual(['mails', false]);
+  for (const name of names) addJob(name, 'a');
+  await world.pass(1000);
+  expect(readLast()).toEqual(['mails', true]);
+});
+
+test('ordered jobs count too, and their leases expire after the time that the workers have recorded', async () => {
+  const { world, submit, addJob, measure, measureAge } = await startNodes();
+  addJob('q:ordered', 'a');
+  submit('zadd', 'queue:q:ordered:blocked', '1', 'b');
+  submit('set', 'queue:q:lease', '30000');
+  submit('xgroup', 'create', 'queue:q:ordered:ready', 'workers', '0');
+  submit('quoin.take-jobs', 'queue:q:ordered:ready', '1', '5');
+  await world.pass(29_000);
+  const jobs = { ready: 0, running: 1, delayed: 0, blocked: 1, dead: 0 };
+  expect(measure().queues).toMatchObject([{ queue: 'q', jobs, expiredLeases: 0, oldestReadyMs: 0 }]);
+  await world.pass(11_000);
+  expect([measure().queues[0]?.expiredLeases, measureAge()]).toEqual([1, 10]);
+});
+
 test('the search for queues ends at its limit of look-ups', async () => {
   const { world, submit, measure } = await startNodes();
   for (let number = 0; number <= LIMITS.maxQueueMetricLookups; number++)

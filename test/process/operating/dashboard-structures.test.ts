@@ -1,6 +1,7 @@
 /** The dashboard's tables and queues in a real browser, on data that the client of the last release has written. */
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { z } from 'zod';
 import { waitFor } from '../../../bench/support/wait.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
@@ -168,7 +169,47 @@ test('the overview links to dead jobs, which can be retried', async () => {
   await findRow(SHOWN_TEXT).waitFor({ state: 'detached' });
   expect((await openMails(client.bucket()).get(HOSTILE_TEXT))?.state).toBe('ready');
   await follow('Queues');
-  await findRow('mails 2 0 0 2').waitFor();
+  await findRow('mails 2 0 0 0 2').waitFor();
+});
+
+test('a double click on Retry runs one job, which is listed again when it dies again', async () => {
+  const bucket = await client.createBucket({ name: 'retries', keys: 'together' });
+  const queue = openMails(bucket);
+  await addDeadJobs(bucket, 'mails', ['x1', 'x2', 'x3']);
+  await visit('queues/retries?name=mails');
+  // The second click comes when the next row has moved under the pointer.
+  await findRow(/^x3/).getByRole('button', { name: 'Retry' }).click();
+  await findRow(/^x3/).waitFor({ state: 'detached' });
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+  await findRow(/^x1/).getByRole('button', { name: 'Retry' }).click({ trial: true });
+  expect(await queue.counts()).toMatchObject({ ready: 1, dead: 2 });
+  await addDeadJobs(bucket, 'mails', []);
+  await findRow(/^x3/).waitFor();
+});
+
+test('a queue whose worker is gone, or accepts no job, is not shown as healthy', async () => {
+  const bucket = await client.createBucket({ name: 'stuck', keys: 'together' });
+  const queue = bucket.queue('mails', z.unknown());
+  await queue.add(1);
+  await visit('queues/stuck');
+  await findRow(/^mails 1 0 0 0 0 \d+ s ok/).waitFor();
+  await see('Healthy');
+  await queue.add('refused');
+  const crashing = connect({ nodes: [`redis://${fleet.node('n1').resp}`] });
+  crashing
+    .bucket('stuck')
+    .queue('mails', z.number(), { leaseMs: 1000 })
+    .work(() => new Promise(() => {}), { concurrency: 2, onError: () => undefined });
+  await expect.poll(() => queue.counts(), { timeout: TIMEOUT_MS }).toMatchObject({ running: 1, delayed: 1 });
+  crashing.close();
+  await findRow(/expired leases, refused jobs$/).waitFor();
+  await follow('mails');
+  await see('The lease of 1 running job has expired.');
+  await see('No worker accepts 1 job.');
+  await page.locator('.health').getByText('Needs attention').waitFor();
+  await follow('Overview');
+  await see('Jobs do not advance in bucket stuck');
 });
 
 test('users see and retry only the jobs that their ACL allows', async () => {
@@ -197,8 +238,7 @@ test('users see and retry only the jobs that their ACL allows', async () => {
   expect(await page.getByText('Not shown').count()).toBe(0);
   await follow('Overview');
   await follow('mails (2)');
-  await press('Retry', findRow(/^ada/));
-  await see(/permission/i);
+  await findRow(/^ada/).locator('.retry:disabled[title*="may not run"]').waitFor();
   await visit('queues/shop');
   await page.getByRole('alert').getByText('shop').waitFor();
 });

@@ -84,8 +84,9 @@ describe.each([
     await worker.idle();
     await worker.stop();
     expect(values).toEqual([3]);
-    expect([await collect(bucket.scan()), await bucket.stream('queue:q:ready').length()]).toEqual([
-      ['queue:q:ready'],
+    const keys = (await collect(bucket.scan())).sort();
+    expect([keys, await bucket.stream('queue:q:ready').length()]).toEqual([
+      ['queue:q:lease', 'queue:q:ready'],
       0,
     ]);
   });

@@ -44,7 +44,7 @@ export const JOB_TOUR_MUTATIONS = aimAtTours(
       [
         'dead-job-is-not-counted',
         'The counts of a queue leave out its dead jobs.',
-        () => changeResult(STORE, 'count', { dead: 0 }),
+        () => changeResult(BucketQueue.prototype, 'counts', { dead: 0 }),
       ],
       [
         'job-failure-is-not-reported',

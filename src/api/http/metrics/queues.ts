@@ -15,7 +15,7 @@ export const QUEUE_METRICS: readonly Metric<QueueReport>[] = [
   {
     name: 'quoin_queue_jobs',
     type: 'gauge',
-    help: "Jobs of a queue that are ready, running, delayed or dead, in this node's replica",
+    help: "Jobs of a queue that are ready, running, delayed, blocked or dead, in this node's replica",
     labels: ['bucket', 'queue', 'state'],
     read: ({ queues }) =>
       queues.flatMap(({ bucket, queue, jobs }) =>
@@ -23,9 +23,17 @@ export const QUEUE_METRICS: readonly Metric<QueueReport>[] = [
       ),
   },
   {
+    name: 'quoin_queue_expired_leases',
+    type: 'gauge',
+    help: 'Running jobs of a queue whose worker has been silent for longer than its lease',
+    labels: ['bucket', 'queue'],
+    read: ({ queues }) =>
+      queues.map(({ bucket, queue, expiredLeases }) => ({ labels: { bucket, queue }, value: expiredLeases })),
+  },
+  {
     name: 'quoin_queue_oldest_ready_seconds',
     type: 'gauge',
-    help: 'Time for which the oldest ready or overdue job of a queue has waited for a worker, or 0 if there is none',
+    help: 'Time for which the oldest job of a queue that is ready, overdue or past its lease has waited for a worker, or 0 if there is none',
     labels: ['bucket', 'queue'],
     read: ({ queues }) =>
       queues.map(({ bucket, queue, oldestReadyMs }) => ({
@@ -47,7 +55,7 @@ export const QUEUE_METRICS: readonly Metric<QueueReport>[] = [
   {
     name: 'quoin_queue_metrics_truncated',
     type: 'gauge',
-    help: '1 if the search for queues has reached its limit, so that some may have no metrics',
+    help: '1 if there are so many queues that one with jobs may have no metrics',
     read: ({ isTruncated }) => Number(isTruncated),
   },
 ];

@@ -1,10 +1,11 @@
 /** `quoin queue list`, `jobs NAME`, `dead NAME`, `retry NAME [ID…]` and `delete NAME ID…` */
 import { type Command, Option } from 'commander';
-import { plural } from '../../../api/status/figures.js';
+import { formatAge, plural } from '../../../api/status/figures.js';
 import { QuoinError } from '../../../base/errors.js';
 import {
   type DeadJobQuery,
   deleteJob,
+  type InspectedQueue,
   inspectQueue,
   type JobQuery,
   LIVE_JOB_STATES,
@@ -32,6 +33,14 @@ interface RetryOptions extends StructureOptions {
   readonly all?: boolean;
 }
 
+function toQueueCells(queue: InspectedQueue): (string | number)[] {
+  const { name, ready, running, delayed, blocked, dead, oldestDueMs, expiredLeases, refused, problems } =
+    queue;
+  const age = oldestDueMs === 0 ? '-' : formatAge(oldestDueMs);
+  const status = problems.join(', ') || 'ok';
+  return [name, ready, running, delayed, blocked, dead, age, expiredLeases, refused, status];
+}
+
 function printJobs(name: string, options: StructureOptions & JobQuery, io: CliIo): Promise<void> {
   return withBucketHandle(options, io, async (bucket) => {
     const { items, next } = await readJobPage(bucket, name, options);
@@ -40,16 +49,19 @@ function printJobs(name: string, options: StructureOptions & JobQuery, io: CliIo
       printJson(io, { jobs: items, next: next ?? null });
       return;
     }
-    const cells = items.map(({ id, state, dueAt, attempts, raw }) => [
+    const cells = items.map(({ id, state, dueAt, attempts, raw, error }) => [
       id,
       state,
       dueAt?.toJSON() ?? '-',
       attempts,
       truncateCell(raw),
+      truncateCell(error ?? '-', MAX_ERROR_LENGTH),
     ]);
     printLine(
       io.stdout,
-      items.length === 0 ? 'No jobs.' : formatTable(['id', 'state', 'due', 'attempts', 'value'], cells),
+      items.length === 0
+        ? 'No jobs.'
+        : formatTable(['id', 'state', 'due', 'attempts', 'value', 'error'], cells),
     );
     printNextPage(io, next);
   });
@@ -132,18 +144,29 @@ export function addQueueCommand(program: Command, { io }: CliContext): void {
     .description('list job queues, and print, retry or delete their jobs')
     .addHelpText('after', '\nExamples:\n  $ quoin queue list\n  $ quoin queue dead mails');
   addStructureSubcommand(parent, 'list', 'a JSON list')
-    .description('list the queues of a bucket, with the number of jobs in each state')
+    .description('list the queues of a bucket, with their jobs in each state, and whether those advance')
     .addHelpText('after', '\nExamples:\n  $ quoin queue list --bucket shop')
     .action((options: StructureOptions) =>
       printStructures(options, io, {
         kind: 'queue',
-        header: ['queue', 'ready', 'running', 'delayed', 'dead'],
+        header: [
+          'queue',
+          'ready',
+          'running',
+          'delayed',
+          'blocked',
+          'dead',
+          'oldest due',
+          'expired',
+          'refused',
+          'status',
+        ],
         list: listQueues,
-        toCells: ({ name, ready, running, delayed, dead }) => [name, ready, running, delayed, dead],
+        toCells: toQueueCells,
       }),
     );
   withPages(addStructureSubcommand(parent, 'jobs', '{ jobs, next }, with whole values'), 'jobs')
-    .description('print a page of running, ready and delayed jobs, in the order in which they start')
+    .description('print a page of running, ready, delayed and blocked jobs, in the order in which they start')
     .argument('<name>', 'the queue')
     .addOption(new Option('--state <state>', 'only jobs in this state').choices(LIVE_JOB_STATES))
     .addHelpText('after', '\nExamples:\n  $ quoin queue jobs mails --state delayed')
