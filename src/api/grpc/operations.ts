@@ -1,6 +1,6 @@
 /**
- * Translates an operation on one key from its message to the store's command and back. Single calls, batches and sessions share
- * this, so an operation has the same result in each.
+ * Parses the message of an operation on one key (`operations/translation.ts`), and converts its reply. Single calls, batches and
+ * sessions share this, so an operation has the same result in each.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { CommandDefinition } from '../../commands/definition.js';
@@ -16,7 +16,8 @@ import {
   unexpectedReply,
   validateCommand,
 } from '../operations/gateway.js';
-import { buildDelete, buildGet, buildPut, decodeStoredValue, isVersion } from '../operations/keys.js';
+import { decodeStoredValue, isVersion } from '../operations/keys.js';
+import { checkOperationRights, type StoreOperation, translateOperation } from '../operations/translation.js';
 import { toErrorMessage } from './errors.js';
 import type { GrpcGateway } from './gateway.js';
 import type { DeleteRequest, InsertRequest, OperationMessage, Result } from './messages.js';
@@ -101,8 +102,8 @@ export function toStoreCall(
   if (get !== undefined) {
     const bucket = resolveBucket(gateway, get.bucket || defaultBucket);
     const key = fieldToBuffer(get.key);
-    const { definition, args } = buildGet(gateway, key);
-    gateway.check({ right: 'get', bucket: bucket.name, key });
+    const { definition, args } = translateOperation({ op: 'get', key }, gateway, bucket)[0]!;
+    checkOperationRights(gateway.viewer, bucket.name, 'get', key);
     return {
       definition,
       bucket,
@@ -117,22 +118,25 @@ export function toStoreCall(
   if (insert !== undefined) {
     const bucket = resolveBucket(gateway, insert.bucket || defaultBucket);
     const key = fieldToBuffer(insert.key);
-    gateway.check({ right: 'set', bucket: bucket.name, key });
+    checkOperationRights(gateway.viewer, bucket.name, 'put', key);
     const { ifAbsent, ifVersion, ttlMs } = insert;
-    const command = buildPut(gateway, {
+    const put: StoreOperation<'put'> = {
+      op: 'put',
       key,
       value: fieldToBuffer(insert.value),
       condition: parseIfVersion(ifVersion) ?? (ifAbsent === true ? 'absent' : 'any'),
       ttlMs: ttlMs === undefined ? undefined : wholeNumber('ttl_ms', ttlMs),
-    });
+    };
+    const command = translateOperation(put, gateway, bucket)[0]!;
     return writeCall(command, bucket, insert, ifAbsent === true ? 0 : ifVersion);
   }
   if (removal !== undefined) {
     const bucket = resolveBucket(gateway, removal.bucket || defaultBucket);
     const key = fieldToBuffer(removal.key);
-    gateway.check({ right: 'del', bucket: bucket.name, key });
+    checkOperationRights(gateway.viewer, bucket.name, 'delete', key);
     const condition = parseIfVersion(removal.ifVersion);
-    return writeCall(buildDelete(gateway, { key, condition }), bucket, removal, condition);
+    const command = translateOperation({ op: 'delete', key, condition }, gateway, bucket)[0]!;
+    return writeCall(command, bucket, removal, condition);
   }
   throw new QuoinError('WRONG_ARGUMENTS', 'an operation must be get, insert or delete');
 }

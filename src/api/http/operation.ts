@@ -1,38 +1,24 @@
 /**
- * One operation of a posted list (`routes/operations.ts`): the fields that it may have, the command of the store that it becomes,
- * and its result. Keys and values are text, or `{"base64": "..."}` for any bytes.
+ * One operation of a posted list (`routes/operations.ts`): the fields that it may have, the operation of the store that it names
+ * (`operations/translation.ts`), and its result. Keys and values are text, or `{"base64": "..."}` for any bytes.
  */
 
 import type { JsonObject } from '../../base/encoding/json-values.js';
 import { replyToJson } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
 import { findNearestWord } from '../../base/suggestion.js';
-import { quoinVersion } from '../../commands/internal/quoin-version.js';
-import { exists } from '../../commands/keys/exists.js';
-import { getdel } from '../../commands/string/getdel.js';
-import { incrby } from '../../commands/string/incrby.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription } from '../../keyspace/types.js';
-import { checkArgCount, parseCollectionWrite, toPlainReply } from '../operations/collection-call.js';
-import { buildRangeCheck, type CommitStep } from '../operations/commit.js';
-import { buildCounterCreation } from '../operations/counters.js';
+import { checkArgCount, toPlainReply } from '../operations/collection-call.js';
+import { checkKeySize, type Gateway, toQuoinError, unexpectedReply } from '../operations/gateway.js';
+import { decodeStoredValue, isVersion } from '../operations/keys.js';
 import {
-  checkKeySize,
-  type Gateway,
-  type PreparedCommand,
-  toQuoinError,
-  unexpectedReply,
-} from '../operations/gateway.js';
-import {
-  buildDelete,
-  buildGet,
-  buildPut,
-  buildPutKeepingTtl,
-  buildTouch,
-  decodeStoredValue,
-  isVersion,
-} from '../operations/keys.js';
+  type OperationName,
+  type OperationStep,
+  type StoreOperation,
+  translateOperation,
+} from '../operations/translation.js';
 import { isObject } from './json.js';
 import { deferValue } from './json-stream.js';
 import { parseTtlMs } from './routes/kv.js';
@@ -41,7 +27,6 @@ import { parseTtlMs } from './routes/kv.js';
 interface Item {
   readonly location: string;
   readonly fields: JsonObject;
-  readonly gateway: Gateway;
   readonly bucket: BucketDescription;
   readonly key: Buffer;
 }
@@ -49,19 +34,11 @@ interface Item {
 interface OperationKind {
   /** The fields allowed in addition to `op` and `key`. */
   readonly fields: readonly string[];
-  /** The right that it needs, or undefined if that follows from its command. */
-  readonly right: string | undefined;
-  /** Whether it can fail because of the value that its key holds. */
-  readonly mayFail?: true;
-  /** The number of keys that it walks. Only operations on a range have it, and they have no `key`. */
-  readonly countKeys?: (fields: JsonObject) => number;
-  toCommands(item: Item): PreparedCommand[];
+  parse(item: Item): StoreOperation;
   toResult(reply: Reply | undefined): JsonObject;
 }
 
-/** The reply of the last of its commands is the operation's result. */
-export interface PostedOperation extends CommitStep {
-  readonly kind: OperationKind;
+export interface PostedOperation extends OperationStep {
   /** The number of keys in its range, or undefined if it works on one key. */
   readonly rangeKeys: number | undefined;
 }
@@ -95,12 +72,10 @@ function parseKeepTtl({ fields: { keepTtl = false, ttl }, location, bucket }: It
   return keepTtl;
 }
 
-const KINDS: Readonly<Record<string, OperationKind>> = {
+const KINDS: Readonly<Record<OperationName, OperationKind>> = {
   get: {
     fields: [],
-    right: 'get',
-    mayFail: true,
-    toCommands: ({ gateway, key }) => [buildGet(gateway, key)],
+    parse: ({ key }) => ({ op: 'get', key }),
     toResult(reply) {
       const stored = decodeStoredValue(reply);
       return stored === undefined
@@ -110,24 +85,22 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   },
   has: {
     fields: [],
-    right: 'exists',
-    toCommands: ({ key }) => [{ definition: exists, args: [key] }],
+    parse: ({ key }) => ({ op: 'has', key }),
     toResult: (reply) => ({ found: reply === 1 }),
   },
   check: {
     fields: ['ifAbsent', 'ifVersion'],
-    right: 'exists',
-    toCommands: ({ key }) => [{ definition: quoinVersion, args: [key] }],
+    parse: ({ key }) => ({ op: 'check', key }),
     toResult: (reply) => ({ found: reply !== 0 }),
   },
   put: {
     fields: ['value', 'ttl', 'keepTtl', 'ifAbsent', 'ifVersion'],
-    right: 'set',
-    toCommands(item) {
-      const value = parseJsonBytes(item.fields.value, `${item.location}.value`);
-      if (parseKeepTtl(item)) return buildPutKeepingTtl(item.gateway, item.key, value);
-      return [buildPut(item.gateway, { key: item.key, value, ttlMs: parseTtl(item) })];
-    },
+    parse: (item) => ({
+      op: 'put',
+      key: item.key,
+      value: parseJsonBytes(item.fields.value, `${item.location}.value`),
+      ttlMs: parseKeepTtl(item) ? 'keep' : parseTtl(item),
+    }),
     toResult(reply) {
       if (!isVersion(reply)) throw unexpectedReply('quoin.put');
       return { version: String(reply) };
@@ -135,31 +108,21 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   },
   delete: {
     fields: ['ifVersion'],
-    right: 'del',
-    toCommands: ({ gateway, key }) => [buildDelete(gateway, { key })],
+    parse: ({ key }) => ({ op: 'delete', key }),
     toResult: (reply) => ({ deleted: reply === 1 }),
   },
   take: {
     fields: ['ifVersion'],
-    right: 'getdel',
-    mayFail: true,
-    toCommands: ({ key }) => [{ definition: getdel, args: [key] }],
+    parse: ({ key }) => ({ op: 'take', key }),
     toResult: (reply) =>
       Buffer.isBuffer(reply) ? { found: true, value: deferValue(reply) } : { found: false },
   },
   increment: {
     fields: ['by', 'ttl', 'ifAbsent', 'ifVersion'],
-    right: 'incrby',
-    mayFail: true,
-    toCommands(item) {
-      const { fields, location, key } = item;
-      const { by = 1 } = fields;
-      if (!Number.isSafeInteger(by)) throw invalidField(`${location}.by`, 'must be a whole number');
-      const command = { definition: incrby, args: [key, Buffer.from(String(by))] };
-      const ttlMs = parseTtl(item);
-      return ttlMs === undefined
-        ? [command]
-        : [buildCounterCreation(key, Buffer.from(String(ttlMs))), command];
+    parse(item) {
+      const { by = 1 } = item.fields;
+      if (!Number.isSafeInteger(by)) throw invalidField(`${item.location}.by`, 'must be a whole number');
+      return { op: 'increment', key: item.key, by: Number(by), ttlMs: parseTtl(item) };
     },
     toResult(reply) {
       if (!isVersion(reply)) throw unexpectedReply('incrby');
@@ -168,45 +131,40 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   },
   touch: {
     fields: ['ttl', 'ifVersion'],
-    right: 'pexpire',
-    toCommands(item) {
-      if (item.fields.ttl === undefined) throw invalidField(`${item.location}.ttl`, 'is missing');
-      return [buildTouch(item.key, Buffer.from(String(parseTtl(item))))];
+    parse(item) {
+      const ttlMs = parseTtl(item);
+      if (ttlMs === undefined) throw invalidField(`${item.location}.ttl`, 'is missing');
+      return { op: 'touch', key: item.key, ttlMs };
     },
     toResult: (reply) => ({ changed: reply === 1 }),
   },
   command: {
     fields: ['name', 'args'],
-    right: undefined,
-    mayFail: true,
-    toCommands({ fields: { name, args = [] }, location, key, bucket, gateway }) {
+    parse({ fields: { name, args = [] }, location, key }) {
       if (!Array.isArray(args)) throw invalidField(`${location}.args`, 'must be a list');
       checkArgCount(args.length);
       const rest = args.map((arg) =>
         parseJsonBytes(typeof arg === 'number' ? String(arg) : arg, `${location}.args`),
       );
-      return [
-        parseCollectionWrite([parseJsonBytes(name, `${location}.name`), key, ...rest], bucket, gateway),
-      ];
+      return { op: 'command', key, name: parseJsonBytes(name, `${location}.name`), args: rest };
     },
     toResult: (reply = null) => ({ reply: replyToJson(toPlainReply(reply)) }),
   },
   checkRange: {
     fields: ['from', 'to', 'count'],
-    right: 'scan',
-    countKeys: ({ count }) => Number(count),
-    toCommands: ({ fields: { from = '', to = '', count }, location, bucket, gateway }) => [
-      buildRangeCheck(
-        gateway,
-        bucket,
-        parseJsonBytes(from, `${location}.from`),
-        parseJsonBytes(to, `${location}.to`),
-        count,
-      ),
-    ],
+    parse: ({ fields: { from = '', to = '', count }, location }) => ({
+      op: 'checkRange',
+      key: parseJsonBytes(from, `${location}.from`),
+      to: parseJsonBytes(to, `${location}.to`),
+      count: typeof count === 'number' ? count : Number.NaN,
+    }),
     toResult: () => ({}),
   },
 };
+
+function isOperationName(op: unknown): op is OperationName {
+  return typeof op === 'string' && Object.hasOwn(KINDS, op);
+}
 
 /** The version that an operation is conditional on. */
 function parseCondition({ ifAbsent, ifVersion }: JsonObject, location: string): number | undefined {
@@ -232,10 +190,10 @@ export function parseOperation(
   const location = `[${index}]`;
   if (!isObject(fields)) throw invalidField(location, 'must be a JSON object');
   const { op } = fields;
-  const kind = typeof op === 'string' && Object.hasOwn(KINDS, op) ? KINDS[op] : undefined;
-  if (kind === undefined)
+  if (!isOperationName(op))
     throw invalidField(`${location}.op`, `must be one of ${Object.keys(KINDS).join(', ')}`);
-  const hasKey = kind.countKeys === undefined;
+  const kind = KINDS[op];
+  const hasKey = op !== 'checkRange';
   const known = ['op', ...(hasKey ? ['key'] : []), ...kind.fields];
   for (const name of Object.keys(fields)) {
     if (known.includes(name)) continue;
@@ -246,22 +204,23 @@ export function parseOperation(
     );
   }
   const key = checkKeySize(gateway, parseJsonBytes(hasKey ? fields.key : '', `${location}.key`));
-  const commands = kind.toCommands({ location, fields, gateway, bucket, key });
+  const operation = kind.parse({ location, fields, bucket, key });
+  const commands = translateOperation(operation, gateway, bucket);
   for (const { definition, args } of commands) {
     const error = definition.validate?.(args);
     if (error !== undefined) throw invalidField(location, toQuoinError(error).message);
   }
   return {
-    kind,
+    op,
     key,
     commands,
-    rangeKeys: kind.countKeys?.(fields),
+    rangeKeys: operation.op === 'checkRange' ? operation.count : undefined,
     version: parseCondition(fields, location),
   };
 }
 
 /** Converts a reply to the operation's JSON result. Throws if the reply is an error. */
-export function toOperationResult({ kind }: PostedOperation, reply: Reply | undefined): JsonObject {
+export function toOperationResult({ op }: PostedOperation, reply: Reply | undefined): JsonObject {
   if (reply instanceof ErrorReply) throw toQuoinError(reply);
-  return kind.toResult(reply);
+  return KINDS[op].toResult(reply);
 }

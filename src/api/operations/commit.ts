@@ -62,19 +62,14 @@ export function buildRangeCheck(
   bucket: BucketDescription,
   from: Buffer,
   to: Buffer,
-  count: unknown,
+  count: number,
 ): PreparedCommand {
   if (!getKeyMapping(bucket).areTogether)
     throw new QuoinError(
       'NOT_SUPPORTED',
       `a transaction can read a range only in a bucket with keys: 'together'; the keys of '${bucket.name}' are spread`,
     );
-  if (
-    typeof count !== 'number' ||
-    !Number.isInteger(count) ||
-    count < 0 ||
-    count > LIMITS.maxPostedOperations
-  )
+  if (!Number.isInteger(count) || count < 0 || count > LIMITS.maxPostedOperations)
     throw new QuoinError(
       'WRONG_ARGUMENTS',
       `the count of a range must be a whole number from 0 to ${LIMITS.maxPostedOperations}`,

@@ -15,12 +15,11 @@ import { LIMITS } from '../../../base/limits.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { QuorumChoice } from '../../../replication/request.js';
-import { checkCommandRights, checkRights } from '../../auth/access-control.js';
 import { EACH_OPERATION } from '../../auth/requirements.js';
 import { commitSteps } from '../../operations/commit.js';
 import { checkFencingSupport } from '../../operations/fencing.js';
 import { executeCommand, type Gateway, requireBucket, toQuoinError } from '../../operations/gateway.js';
-import { authorizeRangeCheck, type Viewer } from '../../operations/visible-listing.js';
+import { authorizeStep, needsRollback } from '../../operations/translation.js';
 import { entityTag, parseRequestIdHeaders, SESSION } from '../conditions.js';
 import { getViewer } from '../guard.js';
 import { jsonList } from '../json.js';
@@ -80,11 +79,6 @@ function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function needsRollback(operations: readonly PostedOperation[]): boolean {
-  if (operations.some(({ kind }) => kind.right === undefined)) return true;
-  return operations.length > 1 && operations.some(({ kind }) => kind.mayFail);
-}
-
 function parseOptions({ gateway, path, query, request }: RouteContext) {
   const bucket = requireBucket(gateway, path.bucket);
   const fencingToken = parseFencingTokenQuery(query);
@@ -96,17 +90,6 @@ function parseOptions({ gateway, path, query, request }: RouteContext) {
     token: fencingToken,
     session: parseRequestIdHeaders(request.headers),
   };
-}
-
-/** Checks the rights to an operation, and returns the operation to run for this user. */
-function authorizeOperation(viewer: Viewer, bucket: string, operation: PostedOperation): PostedOperation {
-  const { access, caller } = viewer;
-  const { kind, key, commands, rangeKeys } = operation;
-  if (rangeKeys !== undefined)
-    return { ...operation, commands: [authorizeRangeCheck(viewer, bucket, commands[0]!)] };
-  if (kind.right === undefined) checkCommandRights(access, caller, bucket, commands[0]!);
-  else checkRights(access, caller, { right: kind.right, bucket, key });
-  return operation;
 }
 
 export const runOperations: HttpRoute = {
@@ -144,7 +127,7 @@ export const runOperations: HttpRoute = {
         `at most ${LIMITS.maxPostedOperations} keys in the ranges of one list`,
       );
     const viewer = getViewer(call);
-    const operations = parsed.map((operation) => authorizeOperation(viewer, bucket.name, operation));
+    const operations = parsed.map((operation) => authorizeStep(viewer, bucket.name, operation));
     if (operations.length === 0) return { results: [] };
     if (!getReplication(bucket).linearizable)
       return streamIfLong(call.reply, { results: await runSeparately(gateway, bucket, operations, quorum) });
