@@ -58,7 +58,7 @@ export interface StoredElement extends ElementJson {
 }
 
 /** A command without its key. */
-export type CollectionCommand = readonly [name: string, ...args: JsonBytes[]];
+export type KeylessCommand = readonly [name: string, ...args: JsonBytes[]];
 
 export class RemoteCollection {
   readonly #bucket: BucketOverview;
@@ -139,7 +139,7 @@ export class RemoteCollection {
   }
 
   /** Runs the commands as one transaction. Resolves to false, and runs none, unless the key still has this version. */
-  async commit(version: string, commands: readonly CollectionCommand[]): Promise<boolean> {
+  async commit(version: string, commands: readonly KeylessCommand[]): Promise<boolean> {
     try {
       await fetchFromNode(`${bucketPath('elements', this.#bucket)}?version=${version}`, {
         method: 'POST',

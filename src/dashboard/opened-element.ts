@@ -9,7 +9,7 @@ import type { ElementJson, JsonBytes } from '../api/status/key-details.js';
 import { jsonToBytes, parseKey, toJsonBytes, toLatin1, visibleKey } from './bytes.js';
 import {
   areBytesEqual,
-  type CollectionCommand,
+  type KeylessCommand,
   type CollectionKind,
   type RemoteCollection,
   type StoredElement,
@@ -136,8 +136,8 @@ export class OpenedElement {
 
   #saveField(key: ShownKey, value: JsonBytes): Promise<void> {
     const name = this.element?.name ?? parseKey(this.extra.value);
-    // HSET would remove the field's own TTL, and without FXX a field that expires at this moment would come back for ever.
-    const command: CollectionCommand = this.#isShown(name)
+    // HSET would remove the field's own TTL, and without FXX a field that expires at this moment would come back forever.
+    const command: KeylessCommand = this.#isShown(name)
       ? ['HSETEX', 'FXX', 'KEEPTTL', 'FIELDS', '1', name, value]
       : ['HSET', name, value];
     return this.#commit(key, [name], [command]);
@@ -146,14 +146,14 @@ export class OpenedElement {
   /** A renamed member is added before the old one is removed, so that the key never becomes empty and loses its TTL. */
   #saveMember(key: ShownKey, member: JsonBytes): Promise<void> {
     const isSet = this.#collection.type === 'set';
-    const add: CollectionCommand = isSet ? ['SADD', member] : ['ZADD', this.extra.value.trim(), member];
+    const add: KeylessCommand = isSet ? ['SADD', member] : ['ZADD', this.extra.value.trim(), member];
     const old = this.element?.name ?? member;
     if (areBytesEqual(old, member)) return this.#commit(key, [member], [add]);
     return this.#commit(key, [old, member], [add, [isSet ? 'SREM' : 'ZREM', old]]);
   }
 
   /** Appending overwrites nothing. It needs a condition only where it could bring back a key that has expired. */
-  async #append(key: ShownKey, command: CollectionCommand): Promise<void> {
+  async #append(key: ShownKey, command: KeylessCommand): Promise<void> {
     if (key.mayExpire) await this.#commit(key, [], [command]);
     else await this.#collection.run(...command);
   }
@@ -161,7 +161,7 @@ export class OpenedElement {
   async #commit(
     key: ShownKey,
     names: readonly JsonBytes[],
-    commands: readonly CollectionCommand[],
+    commands: readonly KeylessCommand[],
   ): Promise<void> {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       const version = await this.#collection.readVersion();

@@ -64,7 +64,7 @@ function findUnfinishedRestores({ nodes, buckets }: ClusterStatus): ReadonlyMap<
     const start = formatUnfinishedRestore(name);
     const remedy = warnings.find((warning) => warning.startsWith(start))?.slice(start.length);
     if (remedy === undefined) continue;
-    const advice = `Wait for it if it still runs${remedy.replace(/'(quoin [^']+)'/g, '`$1`')}.`;
+    const advice = `Wait for it if it still runs${remedy.replace(/'(quoin [^']+)'|(--\w+)/g, '`$1$2`')}.`;
     troubles.set(name, { text: `the restore into ${name} has not finished`, advice });
   }
   return troubles;

@@ -127,7 +127,7 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
           </>
         )}
       </h3>
-      {expiresAtMs !== undefined && (
+      {expiresAtMs !== undefined && expiresAtMs > Date.now() && conflict.value === undefined && (
         <p class="muted facts">This field expires in {formatTtl({ expiresAtMs })}. Saving keeps that time.</p>
       )}
       {conflict.value !== undefined && <OtherElement type={type} {...conflict.value} />}

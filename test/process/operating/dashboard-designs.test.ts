@@ -111,10 +111,10 @@ test('over TLS, the page shows the shards of a store and edits a key', async () 
 
 test('on a ring, the page reads a key again before it saves, and says that it cannot be sure', () =>
   withFleet(
-    { cluster: { topology: 'chord', ...SLOW_ELECTIONS }, sections: { buckets: [] } },
+    { nodes: 2, cluster: { topology: 'chord', ...SLOW_ELECTIONS }, sections: { buckets: [] } },
     async (fleet) => {
       const url = `http://${fleet.node('n1').http}/`;
-      const put = (body: string) => fetch(`${url}v1/kv/default/note?w=3`, { method: 'PUT', body });
+      const put = (body: string) => fetch(`${url}v1/kv/default/note?w=2`, { method: 'PUT', body });
       expect((await put('first')).status).toBe(204);
       await page.goto(url);
       await page.getByText('Healthy', { exact: true }).waitFor();
@@ -125,7 +125,7 @@ test('on a ring, the page reads a key again before it saves, and says that it ca
       await page.getByRole('region', { name: 'Stored now' }).getByText('theirs').waitFor();
       expect(await (await fetch(`${url}v1/kv/default/note`)).text()).toBe('theirs');
       await save('mine', 'cannot be sure');
-      expect(await (await fetch(`${url}v1/kv/default/note?r=3`)).text()).toBe('mine');
+      expect(await (await fetch(`${url}v1/kv/default/note?r=2`)).text()).toBe('mine');
     },
   ));
 

@@ -1,12 +1,15 @@
 /** The dashboard: a page that needs nothing but this node, and the figures that it shows. `quoin top` shows the same ones. */
 
+import { hash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
+import { findRight } from '../../../access/commands.js';
+import { QuoinError } from '../../../base/errors.js';
 import { keepsLogsFor } from '../../../cluster/logs.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../auth/requirements.js';
 import { type DashboardPage, readDashboardPage } from '../../dashboard-page.js';
 import { submit } from '../../operations/gateway.js';
-import type { BucketUsage } from '../../status/key-details.js';
+import type { BucketUsage, CallerRights } from '../../status/key-details.js';
 import { getCaller, isAllowed } from '../guard.js';
 import { getOverview } from '../overview.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
@@ -187,4 +190,49 @@ export const getSlowLog: HttpRoute = {
     ),
   },
   handle: ({ gateway, request }) => getOverview(gateway).slowLog(getCaller(request).account),
+};
+
+/** With this, the dashboard offers only what its user may do. A denial here is not recorded in ACL LOG. */
+export const getRights: HttpRoute = {
+  method: 'GET',
+  path: '/v1/rights',
+  needs: ANY_USER,
+  tag: 'Node',
+  summary: "Get the caller's user and what it may do",
+  query: {
+    command: withDescription(arraySchema(STRING_SCHEMA), 'A command to check, in lower case.'),
+    bucket: withDescription(STRING_SCHEMA, 'The bucket in which the commands would run.'),
+    key: withDescription(STRING_SCHEMA, 'The key on which the commands would run.'),
+  },
+  responses: {
+    200: jsonResponse(
+      'The rights of the caller.',
+      objectSchema({
+        user: STRING_SCHEMA,
+        hasUsers: withDescription(BOOLEAN_SCHEMA, 'Whether the cluster defines users.'),
+        digest: withDescription(STRING_SCHEMA, 'Changes when the rules of the user change.'),
+        readableBuckets: withDescription(arraySchema(STRING_SCHEMA), 'Where the user may read some keys.'),
+        denied: withDescription(arraySchema(STRING_SCHEMA), 'The given commands that the user may not run.'),
+      }),
+    ),
+  },
+  handle({ gateway, query, request }): CallerRights {
+    const { name, user, rights } = getCaller(request).account;
+    const { commands, keys, buckets, selectors } = user;
+    const wanted = query.texts('command') ?? [];
+    const unknown = wanted.find((command) => findRight(command) === undefined);
+    if (unknown !== undefined) throw new QuoinError('WRONG_ARGUMENTS', `there is no command '${unknown}'`);
+    const [bucket, key] = [query.text('bucket'), query.bytes('key')];
+    if (wanted.length > 0 && (bucket === undefined || key === undefined))
+      throw new QuoinError('WRONG_ARGUMENTS', 'a command needs the parameters bucket and key');
+    return {
+      user: name,
+      hasUsers: gateway.access.hasUsers,
+      digest: hash('sha256', JSON.stringify([name, commands, keys, buckets, selectors]), 'base64url'),
+      readableBuckets: (gateway.node.status.map()?.buckets ?? [])
+        .map((one) => one.name)
+        .filter((one) => rights.mayReadSomeKeys(one)),
+      denied: wanted.filter((command) => !isAllowed(request, command, bucket, key)),
+    };
+  },
 };

@@ -21,7 +21,14 @@ import { awaitCommand, runCommand } from './commands.js';
 import { getCompaction, startCompaction } from './compaction.js';
 import { runConsoleCommands } from './console.js';
 import { getCoordinator } from './coordinator.js';
-import { getBucketUsage, getClusterRates, getClusterStatus, getDashboard, getSlowLog } from './dashboard.js';
+import {
+  getBucketUsage,
+  getClusterRates,
+  getClusterStatus,
+  getDashboard,
+  getRights,
+  getSlowLog,
+} from './dashboard.js';
 import { changeElements, listElements } from './elements.js';
 import { listEntries } from './entries.js';
 import { confirmReplicationKey, getNextReplicationKey } from './foreign-replicas.js';
@@ -34,7 +41,6 @@ import { leaveLock, takeLock } from './locks.js';
 import { runOperations } from './operations.js';
 import { changePrimary, listPrimaries } from './primaries.js';
 import { getMoveProgress, pauseMoves, rebalance, resumeMoves } from './rebalance.js';
-import { getRights } from './rights.js';
 import { doubleShards, listShards } from './shards.js';
 import { getDefault, putDefault, waitUntilClean } from './simple.js';
 import { getSlots, moveSlots } from './slots.js';
