@@ -44,7 +44,7 @@ type Notice =
   | { readonly kind: 'acknowledged'; readonly id: number }
   | { readonly kind: 'done' };
 
-/** Receivers read only the kind, and nobody acknowledges any more. @level 2 */
+/** Receivers read only the kind, and send no acknowledgement. @level 2 */
 export const BUSY_NOTICE: Codec<Notice> = variants('kind', {
   busy: [1, { id: varint, durationMs: varint, hasPulses: fromLevel(3, flag) }],
   acknowledged: [2, { id: varint }],

@@ -148,7 +148,7 @@ export class ClusterLevel implements LevelStatus {
     const current = this.#levelOfMap;
     if (current >= highestLevel || nowMs < this.#nextPollMs || this.#lifecycle.notServing !== undefined)
       return;
-    // Nobody is asked, because all nodes that this one accepts speak that level.
+    // No node is polled, because all nodes that this one accepts speak that level.
     if (current < lowestLevel) this.#attempt(topology.raiseLevel(lowestLevel).then(() => 0));
     // Nodes that are known to run an older release are polled too, because the hello of an updated node may not arrive here.
     else if (nowMs >= this.#keepsUntilMs && logs.getLeader(0) === self)

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { unpackRelease } from '../../../bench/support/releases.js';
+import { LAST_RELEASE, unpackRelease } from '../../../bench/support/releases.js';
 import { getKeyMapping, toElementsBucketId } from '../../../src/base/key-mapping.js';
 import { EngineHost } from '../../../src/engine/engine-host.js';
 import { RealClock } from '../../../src/env/real/clock.js';
@@ -17,11 +17,11 @@ requireTools('tar');
 
 const VALUE = 'x'.repeat(500_000);
 
-test('compact shrinks the file of a running and of a stopped node, and 0.5 opens the result', async () => {
+test('compact shrinks the file of a running and of a stopped node, and 0.9 opens the result', async () => {
   const fleet = await Fleet.prepare({ nodes: 1, cluster: { raiseLevelAfter: 'never' } });
   onTestFinished(() => fleet.stop());
   const { http, resp, dataDirectory } = fleet.node('n1');
-  const released = unpackRelease('0.5.0', join(fleet.directory, 'released'));
+  const released = unpackRelease(LAST_RELEASE, join(fleet.directory, 'released'));
   const compact = (...words: string[]) =>
     quoin(['compact', ...words, '--url', `http://${http}`, '--timeout', '2m']);
   const start = async (options = {}) => {
@@ -34,7 +34,6 @@ test('compact shrinks the file of a running and of a stopped node, and 0.5 opens
 
   let client = await start(released);
   for (const key of 'abcdef') await client.call('SET', key, VALUE);
-  expectFailure(await compact(), 1, 'NOT_SUPPORTED');
   client.close();
   await fleet.kill('n1');
 

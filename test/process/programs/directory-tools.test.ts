@@ -1,10 +1,12 @@
 /** The command line with `--url DIRECTORY`, from the build. */
+
 import { once } from 'node:events';
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
+import { sealJson, unsealJson } from '../../../src/base/encoding/sealed-json.js';
 import { RealDisk } from '../../../src/env/real/disk.js';
 import { readLevel as readStoredLevel } from '../../../src/node/directory/identity.js';
 import {
@@ -71,6 +73,15 @@ test('a path without a store is rejected, and nothing is created', async () => {
   for (const path of ['.', './missing/data'])
     expect(await runTool(parent, `put a 1 --url ${path}`)).toMatch(/^1 .*FOREIGN_DIRECTORY.*holds no store/);
   expect(readdirSync(parent)).toEqual([]);
+});
+
+test('a store below the lowest level is rejected, and keeps its level', async () => {
+  const directory = newDirectory();
+  await (await quoin.open(directory)).close();
+  const path = join(directory, 'node.json');
+  writeFileSync(path, sealJson({ ...unsealJson(path, readFileSync(path), '')!.value, level: 4 }));
+  expect(await runTool(directory, 'get a --url .')).toMatch(/^1 .*WRONG_VERSION.*is at level 4/);
+  expect(readStoredLevel(new RealDisk(), directory)).toBe(4);
 });
 
 test('the dashboard needs its token and a loopback host, and survives the exit of the owner', async () => {

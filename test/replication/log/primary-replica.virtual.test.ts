@@ -133,11 +133,11 @@ test('a replica that is far behind gets a snapshot', () => {
 });
 
 /**
- * Gives a member a snapshot whose slots reflect a write that no other log has, and then stops the primary. With `isThirdBehind`
- * the log of the third member ends before the base of the snapshot.
+ * Gives a member a snapshot whose slots reflect a write that no other log has, and then stops the primary.
+ * The log of the third member ends before the base of the snapshot.
  */
-function loseReflectedWrite(isThirdBehind: boolean, level = 2) {
-  const world = worldOf('reflected', { level, checkpointIntervalMs: 100 });
+function loseReflectedWrite() {
+  const world = worldOf('reflected', { checkpointIntervalMs: 100 });
   const primary = world.leader();
   const receiver = othersThan(world, primary)[0]!;
   receiver.crash();
@@ -150,7 +150,7 @@ function loseReflectedWrite(isThirdBehind: boolean, level = 2) {
     const isProbe = to === receiver.id && !isFetching;
     return from !== primary.id || kind !== MESSAGE.raft || isProbe;
   };
-  if (isThirdBehind) world.run('SET', 'other', 'v');
+  world.run('SET', 'other', 'v');
   receiver.start();
   world.until('the snapshot begins', () => receiver.replica.stateMissing);
   expect(world.run('SET', 'k', 'late')).toBe('+OK');
@@ -158,11 +158,11 @@ function loseReflectedWrite(isThirdBehind: boolean, level = 2) {
   world.until('the snapshot is installed', () => receiver.replica.groupLog.firstIndex() > 50);
   primary.crash();
   world.filter = () => true;
-  return { world, primary };
+  return { world };
 }
 
 test('a snapshot includes the entries that it reflects, so its receiver can lead and apply writes', () => {
-  const { world } = loseReflectedWrite(true, 3);
+  const { world } = loseReflectedWrite();
   expect(world.run('GET', 'k')).toBe('late');
   expect(world.run('APPEND', 'k', 'r')).toBe(5);
   world.agree();
