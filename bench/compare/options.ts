@@ -74,6 +74,7 @@ docs/benchmarks.md is written: see bench/README.md.
   --systems LIST      of: ${SYSTEM_NAMES.join(',')}
   --rows LIST         rows of release, of: ${RELEASE_ROW_NAMES.join(',')}
   --release DIR       a built checkout or package for release (default: the last release)
+  --pairs N           fresh pairs of clusters that share the rounds of a row of release (default: 4)
   --against-itself    release compares that release with itself, which shows the noise
   --keys LIST         sizes of growth (default 100000,1000000,10000000) and of restart (default 300000,3000000)
   --nodes LIST        cluster sizes of the measure scale-out (default 3,6,9,12)
@@ -134,6 +135,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
         systems: { type: 'string' },
         rows: { type: 'string' },
         release: { type: 'string' },
+        pairs: { type: 'string' },
         'against-itself': { type: 'boolean' },
         keys: { type: 'string' },
         nodes: { type: 'string' },
@@ -236,6 +238,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
       rows: list('rows', RELEASE_ROW_NAMES),
       folder: text('release'),
       isAgainstItself: values['against-itself'] === true,
+      pairs: count('pairs', quick ? 1 : 4),
       largeRangeBytes: quick ? 1e6 : 50e6,
     },
     coldKeys: quick ? 30_000 : 150_000,

@@ -54,7 +54,7 @@ export function countRequests(
   };
 }
 
-function sumSamples<Sample extends Tally>(samples: readonly Sample[]): Sample {
+export function sumSamples<Sample extends Tally>(samples: readonly Sample[]): Sample {
   const total: Record<string, number> = {};
   for (const sample of samples)
     for (const [field, value] of Object.entries(sample)) total[field] = (total[field] ?? 0) + Number(value);

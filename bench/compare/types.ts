@@ -73,6 +73,8 @@ export interface CompareOptions {
     /** A built release. Without it, the checkout's package of the last release is unpacked. */
     readonly folder: string | undefined;
     readonly isAgainstItself: boolean;
+    /** How many fresh pairs of clusters share the rounds of a row. */
+    readonly pairs: number;
     /** The size of the elements that the rows `…-large` read. */
     readonly largeRangeBytes: number;
   };

@@ -19,6 +19,7 @@ function createClusterRow(name: string, args: readonly string[], { isReadOnly = 
   return {
     name,
     unit: '1/s',
+    needsFreshPairs: true,
     async start({ script }, { sync, overwrittenKeys: range }) {
       const cluster = await QuoinCluster.start({ script, args: ['--set', `storage.sync=${sync}`] });
       try {

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Part, Run } from '../compare/part.js';
-import { computeChargedRate, measureTotals, type Usage } from '../compare/totals.js';
+import { computeChargedRate, measureTotals, sumSamples, type Usage } from '../compare/totals.js';
 import { QUOIN } from '../support/checkout.js';
 import { findReleasePackage, LAST_RELEASE, readRelease, unpackRelease } from '../support/releases.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
@@ -30,19 +30,26 @@ export interface ReleaseFigures {
 async function measureRow(run: Run, row: ReleaseRow, builds: readonly Build[]): Promise<RowFigures> {
   const { options } = run;
   const { maxRounds, runSeconds } = row;
+  const pairs = row.needsFreshPairs === true ? options.release.pairs : 1;
+  const { rounds, writeSeconds } = options.shortRuns;
   const schedule =
     maxRounds === undefined
-      ? { ...options.shortRuns, runSeconds }
-      : { rounds: Math.min(options.shortRuns.rounds, maxRounds), writeSeconds: 0 };
+      ? { rounds: Math.ceil(rounds / pairs), writeSeconds: writeSeconds / pairs, runSeconds }
+      : { rounds: Math.min(rounds, maxRounds), writeSeconds: 0 };
   const contenders = builds.map((build) => ({
     name: build.name,
     warmUpSeconds: maxRounds === undefined ? options.seconds : 0,
     start: () => row.start(build, options),
   }));
-  const byBuild = await measureTotals({ ...run, say: () => {} }, contenders, schedule);
+  const byPair: Record<string, Record<string, RowSample & Usage>>[] = [];
+  for (let pair = 0; pair < pairs; pair++) {
+    const order = pair % 2 === 0 ? contenders : contenders.toReversed();
+    byPair.push(await measureTotals({ ...run, say: () => {} }, order, schedule));
+  }
   const totals = builds.map(({ name }) => {
-    const total = byBuild[name]?.[row.name];
-    if (total === undefined) throw new Error(`${name} has not completed all rounds`);
+    const samples = byPair.flatMap((byBuild) => byBuild[name]?.[row.name] ?? []);
+    if (samples.length < pairs) throw new Error(`${name} has not completed all rounds`);
+    const total = sumSamples(samples);
     return maxRounds === undefined
       ? total
       : { ...total, cpuSeconds: total.leaderSeconds ?? 0, backgroundSeconds: 0 };

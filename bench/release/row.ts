@@ -20,6 +20,8 @@ export interface ReleaseRow {
   readonly unit: '1/s' | 'ms' | 'ms/s';
   /** A row with this limit on its rounds has no warm-up, and is not charged for background work. */
   readonly maxRounds?: number;
+  /** Two clusters of one build can differ by a quarter for as long as they run, so such a row starts several pairs. */
+  readonly needsFreshPairs?: boolean;
   /** Divides each round into runs of this length. */
   readonly runSeconds?: number;
   start(build: Build, options: CompareOptions): ReturnType<Contender<RowSample>['start']>;
