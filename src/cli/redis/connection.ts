@@ -221,7 +221,7 @@ export class Connection {
     // Quoin selects the bucket of a user who has only one, so the selected database is not known.
     this.#database = this.#server.isQuoin ? ANY_DATABASE : '0';
     try {
-      await this.#logIn(client, seed);
+      await this.#authenticate(client, seed);
       if (checkServer !== undefined) await checkServer(client);
       else if (clusterId !== undefined) await checkClusterId(client, this.address, clusterId);
       if (this.#server.isQuoin) await pipeline(client, [['CLIENT', 'ERRORS', 'CODES']]);
@@ -232,7 +232,7 @@ export class Connection {
     }
   }
 
-  async #logIn(client: RespClient, seed: Seed): Promise<void> {
+  async #authenticate(client: RespClient, seed: Seed): Promise<void> {
     const { seeds, clusterId, isQuoin } = this.#server;
     if (isQuoin)
       return await authenticateConnection(client, seed).catch((cause: unknown) => {
