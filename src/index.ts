@@ -60,7 +60,7 @@ export type * from './client/queues/producer.js';
 export { RetryJobError, type RetryJobOptions } from './client/queues/retry-job-error.js';
 export type * from './client/queues/types.js';
 export type { Store } from './client/store.js';
-export { isNull, range } from './client/tables/lookups/conditions.js';
+export { isNull, oneOf, range } from './client/tables/lookups/conditions.js';
 export type * from './client/tables/types.js';
 export type * from './client/transactions/types.js';
 export { type EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';

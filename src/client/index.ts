@@ -51,7 +51,7 @@ export type * from './queues/producer.js';
 export { RetryJobError, type RetryJobOptions } from './queues/retry-job-error.js';
 export type * from './queues/types.js';
 export type { Store } from './store.js';
-export { isNull, range } from './tables/lookups/conditions.js';
+export { isNull, oneOf, range } from './tables/lookups/conditions.js';
 export type * from './tables/types.js';
 export type * from './transactions/types.js';
 export type { TlsOptions } from './transport/tls.js';

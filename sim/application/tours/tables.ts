@@ -1,5 +1,5 @@
 /** The tours of `docs/develop/tables.md`. */
-import { isNull, range } from '../../../src/client/tables/lookups/conditions.js';
+import { isNull, oneOf, range } from '../../../src/client/tables/lookups/conditions.js';
 import { isWrite } from '../../../src/embed/packet.js';
 import { collectValues, createSchema } from '../application.js';
 import { expectOwnKeys, expectUnsupported } from './structures.js';
@@ -267,6 +267,61 @@ async function removeAll(tour: Tour, items: Items): Promise<void> {
   tour.expect('a write after drop', await items.index('byCode').get('z'), ITEMS[0]);
 }
 
+interface Post {
+  readonly id: number;
+  readonly by: { readonly name: string };
+  readonly tags: readonly string[];
+}
+
+const POSTS: readonly Post[] = [
+  { id: 1, by: { name: 'bob' }, tags: ['new', 'tea'] },
+  { id: 2, by: { name: 'ada' }, tags: ['tea', 'tea'] },
+  { id: 3, by: { name: 'eve' }, tags: [] },
+  { id: 4, by: { name: 'bob' }, tags: ['new'] },
+];
+
+const toPostIds = ({ rows }: { readonly rows: readonly Post[] }) => rows.map(({ id }) => id);
+
+async function createPosts({ bucket, name }: Tour) {
+  const posts = bucket.table(
+    name,
+    createSchema<Post>((post) => post),
+    {
+      key: ['id'],
+      indexes: { byTag: { fields: ['tags[]'] }, byAuthor: { fields: ['by.name'] } },
+    },
+  );
+  await posts.setMany(POSTS);
+  return posts;
+}
+
+async function indexPaths(tour: Tour): Promise<void> {
+  const posts = await createPosts(tour);
+  const byTag = posts.index('byTag');
+  tour.expect('the rows of a tag', toPostIds(await byTag.page({ where: { 'tags[]': 'tea' } })), [1, 2]);
+  tour.expect('the rows of all tags', toPostIds(await byTag.page()), [3, 1, 4, 2]);
+  await posts.update(1, { tags: ['tea', 'old'] });
+  tour.expect('the count of a removed tag', await byTag.count({ prefix: ['new'] }), 1);
+  tour.expect('the rows that a tag clears', await byTag.clear({ where: { 'tags[]': 'tea' } }), 2);
+  tour.expect('the entries after clear', (await tour.listVersions(`table:${tour.name}:index:`)).length, 4);
+}
+
+async function mergeRanges(tour: Tour): Promise<void> {
+  const posts = await createPosts(tour);
+  const [byAuthor, where] = [posts.index('byAuthor'), { 'by.name': oneOf(['ada', 'bob', 'max']) }];
+  const first = await byAuthor.page({ where, reverse: true, limit: 2 });
+  const last = await byAuthor.page({ where, reverse: true, after: first.next });
+  tour.expect('the pages of a feed', [first, last].map(toPostIds), [[4, 2], [1]]);
+  tour.expect('a page with an offset', toPostIds(await byAuthor.page({ where, offset: 1 })), [2, 4]);
+  const counts = [
+    await byAuthor.count({ where }),
+    await byAuthor.count({ where, filter: ({ id }) => id > 1 }),
+  ];
+  tour.expect('the counts of a feed', counts, [3, 2]);
+  const cleared = await tour.bucket.transaction((tx) => tx.table(posts).index('byAuthor').clear({ where }));
+  tour.expect('a clear in a transaction', [cleared, toPostIds(await posts.page())], [3, [3]]);
+}
+
 function withItems(script: (tour: Tour, items: Items) => Promise<void>): TourScripts[string] {
   return async (tour) => {
     const items = declareItems(tour);
@@ -282,6 +337,8 @@ export const TABLE_TOURS: TourScripts = {
   'watched prefixes': withItems(watchRows),
   'failed migrations': withItems(failMigration),
   'table declarations': withItems(changeDeclaration),
+  'indexed paths': indexPaths,
+  'merged ranges': mergeRanges,
   'table removals': withItems(removeAll),
   'round trips': withItems(countRoundTrips),
   'table batches': setBatches,

@@ -48,6 +48,7 @@ const OPTION_NAMES: Record<
   dryRun: true,
   where: true,
   filter: true,
+  offset: true,
 };
 const BUCKET_OPTIONS = new KnownOptions('a bucket', OPTION_NAMES);
 const TABLE_OPTIONS = new KnownOptions('a table', OPTION_NAMES);
@@ -84,11 +85,11 @@ const METHOD_OPTIONS = {
   'table.setMany': ROW_WRITE_OPTIONS,
   'table.setIfAbsent': ROW_WRITE_OPTIONS,
   'table.update': ROW_WRITE_OPTIONS,
-  'table.entries': ROW_RANGE_OPTIONS,
-  'table.count': ROW_RANGE_OPTIONS,
+  'table.entries': [...ROW_RANGE_OPTIONS, 'filter'],
+  'table.count': [...ROW_RANGE_OPTIONS, 'filter'],
   'table.clear': ROW_RANGE_OPTIONS,
   'table.watch': [...CALL_OPTIONS, 'prefix', 'after'],
-  'table.page': [...ROW_RANGE_OPTIONS, 'filter'],
+  'table.page': [...ROW_RANGE_OPTIONS, 'filter', 'offset'],
   'tx.entries': ['prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'],
   'tx.increment': ['ttlMs'],
   scan: [...CALL_OPTIONS, 'prefix', 'pageSize'],

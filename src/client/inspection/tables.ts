@@ -6,9 +6,11 @@ import { QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket/bucket.js';
 import type { InvalidValueError } from '../json/invalid-value-error.js';
 import type { StandardSchema } from '../json/standard-schema.js';
+import { getIndexFields } from '../tables/indexes/fields.js';
 import {
   type ListedIndex,
   parseStoredFields,
+  removeKeyGuard,
   type StoredFields,
   type TableCatalog,
 } from '../tables/layout.js';
@@ -71,7 +73,7 @@ export async function inspectTable(bucket: Bucket, name: string): Promise<Inspec
   const stored = await bucket.get(`table:${checkStructureName('a table', name)}:catalog`);
   const { key, indexes, version } = stored === undefined ? ({} as StoredFields) : parseStoredFields(stored);
   if (isFieldList(key) && Array.isArray(indexes) && indexes.every(isListedIndex))
-    return { name, key, indexes, ...(typeof version === 'number' && { version }) };
+    return { name, key: removeKeyGuard(key), indexes, ...(typeof version === 'number' && { version }) };
   throw new QuoinError('NOT_FOUND', `bucket '${bucket.name}' has no table '${name}'`, {
     remedy: 'See `quoin table list`. A table exists from its first write on.',
   });
@@ -98,9 +100,10 @@ function openRows(
   onInvalid: (error: InvalidValueError) => void,
 ) {
   type Fields = readonly [string, ...string[]];
-  const declared = index === undefined ? {} : { [index.name]: index.fields as Fields };
-  const unique: Record<string, Fields> = index?.isUnique === true ? declared : {};
-  const indexes: Record<string, Fields> = index?.isUnique === true ? {} : declared;
+  const fields = index?.fields as Fields;
+  const declared = index === undefined ? {} : { [index.name]: index.paths === true ? { fields } : fields };
+  const unique = index?.isUnique === true ? declared : {};
+  const indexes = index?.isUnique === true ? {} : declared;
   const table = bucket.table(name, ANY_ROW, { key: key as Fields, unique, indexes, onInvalid });
   return index === undefined ? table : table.index(index.name);
 }
@@ -167,7 +170,7 @@ export async function readRowPage(
   const items = page.map(({ value }) => value).filter((value) => value !== undefined);
   const fields = new Set([
     ...table.key,
-    ...(index?.fields ?? []),
+    ...(index === undefined ? [] : getIndexFields(index).map(({ names }) => names[0]!)),
     ...items.flatMap((row) => Object.keys(row)),
   ]);
   return {

@@ -50,6 +50,8 @@ export class InvalidValues {
 interface PagedLoop<Item, Value> {
   readonly pages: AsyncIterable<Iterable<Item>>;
   readonly decode: (item: Item) => Value | Promise<Value>;
+  /** A value that this does not select is skipped, and does not count for the limit. */
+  readonly select?: ((value: Value) => unknown) | undefined;
   readonly onInvalid: InvalidHandler;
   readonly signal: AbortSignal | undefined;
   readonly limit?: number | undefined;
@@ -60,7 +62,7 @@ interface PagedLoop<Item, Value> {
  * step calls `open`, so a caller can check its options there, and needs no generator of its own that passes each value on.
  */
 export async function* decodePages<Item, Value>(open: () => PagedLoop<Item, Value>): AsyncGenerator<Value> {
-  const { pages, decode, onInvalid, signal, limit = Number.POSITIVE_INFINITY } = open();
+  const { pages, decode, select, onInvalid, signal, limit = Number.POSITIVE_INFINITY } = open();
   const invalid = new InvalidValues(onInvalid);
   let count = 0;
   let hasFailed = false;
@@ -76,6 +78,7 @@ export async function* decodePages<Item, Value>(open: () => PagedLoop<Item, Valu
           await invalid.add(error);
           continue;
         }
+        if (select !== undefined && !(await select(value))) continue;
         yield value;
         if (++count >= limit) return;
       }

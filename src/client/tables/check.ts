@@ -4,7 +4,7 @@
  * Invariant: a fault is counted only after a transaction has confirmed all the reads that show it.
  */
 import { walkRows } from './batches.js';
-import { type IndexDefinition, mustBeUnique, parseStoredFields, type StoredFields } from './layout.js';
+import { type IndexDefinition, parseStoredFields, type StoredFields } from './layout.js';
 import { readStoredCatalog, type TableParts } from './parts.js';
 import { decodeRowKey, ignoreUnindexable } from './tuples.js';
 import type { RowSample, TableCheck } from './types.js';
@@ -42,10 +42,17 @@ class RowChecker {
     const faults = new Set<RowFault>(format.listStaleFields(stored, value).length > 0 ? ['stale'] : []);
     const checkIndex = async (index: IndexDefinition): Promise<void> => {
       try {
-        const key = layout.toEntryKey(index, id, stored);
-        if (mustBeUnique(index, value) && (await this.#isDuplicate(writer, index, id, value)))
-          faults.add('duplicates');
-        else if (key !== undefined && (await writer.readOwner(key)) !== id) faults.add('missing');
+        layout.checkIndexable(index, value);
+        const unique = layout.listEntries(index, id, value).filter(({ isUnique }) => isUnique);
+        const duplicates = await Promise.all(
+          unique.map(({ key }) => this.#isDuplicate(writer, index, id, key)),
+        );
+        if (duplicates.includes(true)) faults.add('duplicates');
+        else {
+          const entries = layout.listEntries(index, id, stored);
+          const owners = await Promise.all(entries.map(({ key }) => writer.readOwner(key)));
+          if (owners.some((owner) => owner !== id)) faults.add('missing');
+        }
       } catch (error) {
         ignoreUnindexable(error);
         faults.add('missing');
@@ -55,18 +62,11 @@ class RowChecker {
     return faults;
   }
 
-  async #isDuplicate(
-    writer: TableWriter,
-    index: IndexDefinition,
-    id: string,
-    value: StoredFields,
-  ): Promise<boolean> {
+  async #isDuplicate(writer: TableWriter, index: IndexDefinition, id: string, key: string): Promise<boolean> {
     const { layout } = this.#table;
-    const key = layout.toEntryKey(index, id, value);
-    if (key === undefined) return false;
     const hasValue = async (other: string): Promise<boolean> => {
       const row = await writer.readRow(other);
-      return layout.toEntryKey(index, other, row && (await this.#decode(other, row.value))) === key;
+      return layout.hasEntry(index, other, row && (await this.#decode(other, row.value)), key);
     };
     const owner = await writer.readOwner(key);
     if (owner === id) return false;

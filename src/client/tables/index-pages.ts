@@ -27,6 +27,8 @@ export interface TableScan {
   readonly isReverse: boolean;
   /** The limit only sizes the pages. The caller ends the loop, because it may skip entries. */
   readonly limit: number;
+  /** A range that is merged with others begins with a small page, and doubles it up to `max`. */
+  readonly pageRows?: { readonly first: number; readonly max: number };
   readonly signal: AbortSignal | undefined;
 }
 
@@ -53,9 +55,15 @@ export class IndexPageFetcher {
 
   /** Yields the pages of a range. The last item may instead be the rest of the scan, which the caller has to read key by key. */
   async *fetchRange(runner: IndexPageRunner, scan: TableScan): AsyncIterable<IndexPage | TableScan> {
-    const { prefix, isReverse, limit, signal } = scan;
-    let size = Number.isFinite(limit) ? Math.min(limit, LIMITS.maxIndexPageRows) : INDEX_BATCH_ROWS;
-    for (let { range } = scan; ; size = Math.max(size, INDEX_BATCH_ROWS)) {
+    const { prefix, isReverse, limit, pageRows, signal } = scan;
+    let size =
+      pageRows?.first ??
+      (Number.isFinite(limit) ? Math.min(limit, LIMITS.maxIndexPageRows) : INDEX_BATCH_ROWS);
+    for (
+      let { range } = scan;
+      ;
+      size = pageRows ? Math.min(2 * size, pageRows.max) : Math.max(size, INDEX_BATCH_ROWS)
+    ) {
       const args = [prefix, range.from, range.to ?? '', isReverse ? 'down' : 'up', String(size)];
       const page = await this.#fetch(
         runner,

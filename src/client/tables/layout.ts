@@ -7,12 +7,17 @@
  *   table:NAME:index:INDEX:VALUES ID    an entry of another index, or one with null among its values; without the space
  *   table:NAME:old:ID                   a mark of rows that older code has written (`marks.ts`); for several, ID is random
  *
- * Clients of all releases share these keys, so they cannot change.
+ * Clients of all releases share these keys, so they cannot change. A row has an entry for each distinct element of an indexed array.
+ *
+ * Invariant: while an index has paths, the catalog's key ends with `KEY_GUARD`. Clients of 0.9 would maintain such an index wrongly,
+ * and the only thing in a catalog that stops their writes is another key than their own.
  */
 import { QuoinError } from '../../base/errors.js';
-import { getOwnField, hasFields } from '../json/values.js';
+import { LIMITS } from '../../base/limits.js';
+import { hasFields } from '../json/values.js';
 import { KnownOptions } from '../known-options.js';
 import { checkStructureName } from '../transactions/structures.js';
+import { getIndexFields, IndexField, looksLikePath } from './indexes/fields.js';
 import { encodeIndexTuple, encodeTuple, quoteTuple, toKeyScalar } from './tuples.js';
 import type { TableOptions, TableShape } from './types.js';
 
@@ -23,6 +28,8 @@ export interface IndexDefinition {
   readonly name: string;
   readonly fields: readonly string[];
   readonly isUnique: boolean;
+  /** Set if a field is a path. Otherwise each is a top-level name, even with a dot. */
+  readonly paths?: true | undefined;
   /**
    * If this is set, writers give an entry to a row in which an indexed field is null or missing. With `adding`, older rows may still
    * lack theirs. Clients of 0.9 keep it, but ignore it.
@@ -39,6 +46,13 @@ export interface DeclaredIndex extends IndexDefinition {
 export interface ListedIndex extends IndexDefinition {
   /** Whether the rows that are older than the index have their entries too. */
   readonly isReady: boolean;
+}
+
+export interface IndexEntry {
+  readonly key: string;
+  readonly hasNull: boolean;
+  /** Whether no other row may have this key. Nulls never collide. */
+  readonly isUnique: boolean;
 }
 
 export interface TableCatalog {
@@ -66,12 +80,16 @@ const OPTIONS = new KnownOptions<TableDeclaration>('table', {
   onInvalid: true,
 });
 
+const PATHS_FEATURE = 'paths';
 /** What a catalog may list in `requires`. A feature that older clients would break gets its name here. */
-const KNOWN_FEATURES: ReadonlySet<unknown> = new Set();
+const KNOWN_FEATURES: ReadonlySet<unknown> = new Set([PATHS_FEATURE]);
+/** Clients of 0.9 print this in their error. */
+const KEY_GUARD = 'needs Quoin 0.10 or later';
 
-const INDEX_OPTIONS = new KnownOptions<{ fields: unknown; sparse: unknown }>('an index', {
+const INDEX_OPTIONS = new KnownOptions<{ fields: unknown; sparse: unknown; paths: unknown }>('an index', {
   fields: true,
   sparse: true,
+  paths: true,
 });
 
 function checkFields(owner: string, fields: unknown): string[] {
@@ -82,12 +100,20 @@ function checkFields(owner: string, fields: unknown): string[] {
 
 function parseIndex(name: string, declared: unknown, isUnique: boolean): DeclaredIndex {
   const owner = `index '${checkStructureName('an index', name)}'`;
-  const options = hasFields(declared) ? declared : { fields: declared };
+  const options = hasFields(declared) ? declared : { fields: declared, paths: false };
   INDEX_OPTIONS.check(options);
-  const [fields, { sparse }] = [checkFields(owner, options.fields), options];
-  if (sparse !== undefined && typeof sparse !== 'boolean')
-    throw new QuoinError('WRONG_ARGUMENTS', `sparse of ${owner} must be true or false`);
-  return { name, fields, isUnique, sparse, nulls: sparse === true ? undefined : 'indexed' };
+  const fields = checkFields(owner, options.fields);
+  const [sparse, allowsPaths] = (['sparse', 'paths'] as const).map((option) => {
+    const flag = (options as StoredFields)[option];
+    if (flag === undefined || typeof flag === 'boolean') return flag;
+    throw new QuoinError('WRONG_ARGUMENTS', `${option} of ${owner} must be true or false`);
+  });
+  const paths = (allowsPaths !== false && fields.some(looksLikePath)) || undefined;
+  if (getIndexFields({ fields, paths }).filter(({ isArray }) => isArray).length > 1)
+    throw new QuoinError('WRONG_ARGUMENTS', `${owner} has more than one field in an array`, {
+      remedy: 'Declare an index for each of them.',
+    });
+  return { name, fields, isUnique, paths, sparse, nulls: sparse === true ? undefined : 'indexed' };
 }
 
 function parseIndexes(declared: TableShape['indexes'] | undefined, isUnique: boolean): DeclaredIndex[] {
@@ -95,30 +121,36 @@ function parseIndexes(declared: TableShape['indexes'] | undefined, isUnique: boo
 }
 
 export function toListedIndex(
-  { name, fields, isUnique, nulls }: IndexDefinition,
+  { name, fields, isUnique, nulls, paths }: IndexDefinition,
   isReady: boolean,
 ): ListedIndex {
-  return { name, fields, isUnique, isReady, nulls };
+  return { name, fields, isUnique, isReady, nulls, paths };
 }
 
-/** Returns null for a missing field too, and undefined for a value that no key can hold. */
-function toIndexedValue(row: StoredFields, field: string): unknown {
-  return toKeyScalar(row[field]) ?? ((getOwnField(row, field) ?? null) === null ? null : undefined);
+/** Returns the primary key that a stored catalog has. */
+export function removeKeyGuard(key: readonly string[]): readonly string[] {
+  return key.at(-1) === KEY_GUARD ? key.slice(0, -1) : key;
 }
 
-/** Returns whether one of the row's indexed fields is null or missing. */
-export function hasNull({ fields }: IndexDefinition, row: StoredFields | undefined): boolean {
-  return row !== undefined && fields.some((field) => toIndexedValue(row, field) === null);
+export function toCatalogBytes(catalog: TableCatalog): Buffer {
+  const others = catalog.requires?.filter((feature) => feature !== PATHS_FEATURE);
+  const guarded = catalog.indexes.some(({ paths }) => paths === true)
+    ? { key: [...catalog.key, KEY_GUARD], requires: [...(others ?? []), PATHS_FEATURE] }
+    : { requires: others };
+  return Buffer.from(JSON.stringify({ ...catalog, ...guarded }));
 }
 
-/** Returns whether no other row may have this row's values in the index. Nulls never collide. */
-export function mustBeUnique(index: IndexDefinition, row: StoredFields | undefined): boolean {
-  return index.isUnique && !hasNull(index, row);
+/** Returns whether one of the row's indexed fields has no value. */
+export function hasNull(index: IndexDefinition, row: StoredFields | undefined): boolean {
+  return row !== undefined && getIndexFields(index).some((field) => field.listValues(row).length === 0);
 }
 
 export function areIndexesEqual(one: IndexDefinition, other: IndexDefinition): boolean {
   return (
-    one.name === other.name && one.isUnique === other.isUnique && areFieldsEqual(one.fields, other.fields)
+    one.name === other.name &&
+    one.isUnique === other.isUnique &&
+    one.paths === other.paths &&
+    areFieldsEqual(one.fields, other.fields)
   );
 }
 
@@ -150,7 +182,7 @@ export class TableLayout {
   readonly key: readonly string[];
   readonly indexes: readonly DeclaredIndex[];
   /** The fields of the primary key and of the declared indexes. */
-  readonly indexedFields: readonly string[];
+  readonly indexedFields: readonly IndexField[];
   readonly catalogKey: string;
   readonly rowPrefix: string;
   /** It is as long as that of rows, so the key of a mark fits wherever its row's does. */
@@ -159,8 +191,7 @@ export class TableLayout {
   readonly entryPrefix: string;
   /** This is set only if the declaration has no version of its own. */
   readonly #defaultVersion: number | undefined;
-  /** The indexed fields that look like a path. Only a row shows whether they are one. */
-  readonly #pathLikeFields: readonly string[];
+  readonly #fieldsByName = new Map<string, IndexField>();
   #version: number | undefined;
 
   /** Throws WRONG_ARGUMENTS. */
@@ -171,12 +202,17 @@ export class TableLayout {
     this.indexes = [...parseIndexes(options.unique, true), ...parseIndexes(options.indexes, false)];
     if (new Set(this.indexes.map((index) => index.name)).size < this.indexes.length)
       throw new QuoinError('WRONG_ARGUMENTS', `two indexes of table '${name}' have the same name`);
-    this.indexedFields = [...new Set([...this.key, ...this.indexes.flatMap(({ fields }) => fields)])];
-    // Clients of 0.9 accept a path in the list form, so their tables must stay writable.
-    this.#pathLikeFields = [options.unique, options.indexes]
-      .flatMap((declared) => Object.values(declared ?? {}))
-      .flatMap((index) => ('fields' in index ? index.fields : []))
-      .filter((field) => field.includes('.') || field.includes('[]'));
+    const keyFields = this.key.map((field) => new IndexField(field, false));
+    for (const field of [...keyFields, ...this.indexes.flatMap(getIndexFields)]) {
+      if (this.#fieldsByName.get(field.name)?.isPath === !field.isPath)
+        throw new QuoinError(
+          'WRONG_ARGUMENTS',
+          `table '${name}' declares '${field.name}' both as a path and as the name of a top-level field`,
+          { remedy: 'Declare each index with a path as { fields: [...] }. A primary key takes no path.' },
+        );
+      this.#fieldsByName.set(field.name, field);
+    }
+    this.indexedFields = [...this.#fieldsByName.values()];
     this.#defaultVersion = options.version === undefined ? DEFAULT_TABLE_VERSION : undefined;
     this.#version = this.#defaultVersion ?? options.version;
     if (this.version !== undefined && !(Number.isSafeInteger(this.version) && this.version >= 0))
@@ -204,6 +240,11 @@ export class TableLayout {
     throw new QuoinError('WRONG_ARGUMENTS', `table '${this.name}' declares no index '${String(name)}'`);
   }
 
+  /** `name` is that of a field of the key or of a declared index. */
+  getField(name: string): IndexField {
+    return this.#fieldsByName.get(name)!;
+  }
+
   toId(row: StoredFields): string {
     return encodeTuple(this.key.map((field) => row[field]));
   }
@@ -217,18 +258,30 @@ export class TableLayout {
       );
   }
 
-  /** Throws WRONG_ARGUMENTS if an indexed name is a path into the row, because the index would take the field for missing. */
-  checkNoPaths(row: StoredFields | undefined): void {
-    for (const field of this.#pathLikeFields) {
-      if (row === undefined || Object.hasOwn(row, field)) continue;
-      let nested: unknown = row;
-      for (const name of field.replace(/\[\].*/s, '').split('.'))
-        nested = hasFields(nested) ? getOwnField(nested, name) : undefined;
-      if (nested !== undefined)
-        throw new QuoinError(
-          'WRONG_ARGUMENTS',
-          `an index of table '${this.name}' names '${field}', but takes top-level fields, and no paths or arrays`,
-          { remedy: 'Copy the value to a top-level field, and index that.' },
+  /** Throws WRONG_ARGUMENTS if the index would miss one of the row's values. */
+  checkIndexable(index: IndexDefinition, row: StoredFields): void {
+    for (const field of getIndexFields(index)) {
+      const { name, isPath, isArray } = field;
+      const reject = (problem: string, remedy: string): never => {
+        const message = `index '${index.name}' of table '${this.name}' ${problem}`;
+        throw new QuoinError('WRONG_ARGUMENTS', message, { remedy });
+      };
+      const values = field.listValues(row);
+      if (values.length === 0 && field.isMisread(row))
+        reject(
+          `takes '${name}' for ${isPath ? 'a path, but the row has a top-level field of that name' : 'the name of a top-level field, but it is a path into the row'}`,
+          `Declare ${isPath ? 'the index' : 'an index with a new name'} as { fields: ${JSON.stringify(index.fields)}${isPath ? ', paths: false' : ''} }.`,
+        );
+      if (values.some((value) => toKeyScalar(value) === undefined))
+        reject(
+          `cannot hold the value of '${name}': it takes ${isArray ? 'an array of ' : ''}text, numbers, booleans and dates`,
+          "Name each element of an array as in { fields: ['tags[]'] }, and a nested field as in { fields: ['address.city'] }.",
+        );
+      const max = LIMITS.maxIndexedElements;
+      if (values.length > max && new Set(values.map(toKeyScalar)).size > max)
+        reject(
+          `takes at most ${max} distinct values of '${name}' in a row`,
+          'Store the elements as rows of another table.',
         );
     }
   }
@@ -237,17 +290,30 @@ export class TableLayout {
     return `${this.entryPrefix}${name}:`;
   }
 
-  /** Returns the key of a row's entry, or undefined if the row is not in the index. */
-  toEntryKey(
-    { name, fields, isUnique, nulls }: IndexDefinition,
-    id: string,
-    row: StoredFields | undefined,
-  ): string | undefined {
-    if (row === undefined) return undefined;
-    const values = fields.map((field) => toIndexedValue(row, field));
-    const isNull = values.includes(null);
-    if (values.includes(undefined) || (isNull && nulls === undefined)) return undefined;
-    return this.toIndexPrefix(name) + encodeIndexTuple(values) + (isUnique && !isNull ? '' : id);
+  /** Returns the entries that a row has in the index, each once. A value that no key can hold has none. */
+  listEntries(index: IndexDefinition, id: string, row: StoredFields | undefined): IndexEntry[] {
+    if (row === undefined) return [];
+    let keys = [this.toIndexPrefix(index.name)];
+    let isNull = false;
+    for (const field of getIndexFields(index)) {
+      const scalar = field.isArray ? undefined : field.getScalar(row);
+      if (scalar !== undefined && keys.length === 1) {
+        keys[0] += encodeIndexTuple([scalar]);
+        continue;
+      }
+      const values = field.listValues(row);
+      isNull ||= values.length === 0;
+      if (isNull && index.nulls === undefined) return [];
+      const scalars = values.length === 0 ? [null] : [...new Set(values.map(toKeyScalar))];
+      const parts = scalars.filter((part) => part !== undefined).map((part) => encodeIndexTuple([part]));
+      keys = keys.flatMap((key) => parts.map((part) => key + part));
+    }
+    const isUnique = index.isUnique && !isNull;
+    return keys.map((key) => ({ key: isUnique ? key : key + id, hasNull: isNull, isUnique }));
+  }
+
+  hasEntry(index: IndexDefinition, id: string, row: StoredFields | undefined, key: string): boolean {
+    return this.listEntries(index, id, row).some((entry) => entry.key === key);
   }
 
   /** Each write creates a missing catalog. So a table without one has no rows, and all its indexes are ready. */
@@ -261,7 +327,8 @@ export class TableLayout {
         version: this.version,
       };
     }
-    const catalog = JSON.parse(value.toString('utf8')) as TableCatalog;
+    const stored = JSON.parse(value.toString('utf8')) as TableCatalog;
+    const catalog = { ...stored, key: removeKeyGuard(stored.key) };
     if (this.#defaultVersion !== undefined && (catalog.version ?? -1) < (this.#version ?? -1))
       this.#version = catalog.version;
     if (areFieldsEqual(catalog.key, this.key)) return catalog;

@@ -21,6 +21,7 @@ import { checkStructureBucket, transactOnBuffer } from '../transactions/structur
 import { BATCH_ROWS, walkRows } from './batches.js';
 import { CatalogCache } from './catalog-cache.js';
 import { groupIntoBatches } from './index-pages.js';
+import { getIndexFields } from './indexes/fields.js';
 import {
   addNullEntries,
   checkSparseDeclared,
@@ -29,8 +30,11 @@ import {
   removeOutdatedNullEntries,
 } from './indexes/null-entries.js';
 import {
+  type DeclaredIndex,
   type ListedIndex,
   parseStoredFields,
+  removeKeyGuard,
+  type StoredFields,
   type TableCatalog,
   TableLayout,
   toListedIndex,
@@ -80,6 +84,21 @@ async function removeIndex(table: TableParts, name: string, held: ChangeOptions)
   return before.indexes.some((index) => index.name === name);
 }
 
+/** A value that no key can hold is an error only if a read shows it. `.catch` may hide one on purpose. */
+async function checkStoredRow(
+  { layout, format }: TableParts,
+  index: DeclaredIndex,
+  id: string,
+  bytes: Buffer,
+): Promise<void> {
+  try {
+    layout.checkIndexable(index, parseStoredFields(bytes));
+  } catch {
+    const value = await format.decode(id, bytes).catch(() => undefined);
+    if (value !== undefined) layout.checkIndexable(index, value as StoredFields);
+  }
+}
+
 /** `added` receives the indexes that are of no use if the migration fails. */
 async function migrateTable(table: TableParts, held: ChangeOptions, added: Set<string>): Promise<void> {
   const { layout } = table;
@@ -97,9 +116,10 @@ async function migrateTable(table: TableParts, held: ChangeOptions, added: Set<s
     await walkRows(table, held, async (writer, rows) => {
       // After a rewrite, only older code leaves stale rows, and it marks them.
       for (const [id, { value }] of layout.needsRewrite(catalog) ? [] : rows) {
-        const field = await table.staleRows.findStaleField(id, value, index.fields);
+        const field = await table.staleRows.findStaleField(id, value, getIndexFields(index));
         if (field !== undefined) throw table.staleRows.explain(id, field, catalog);
       }
+      for (const [id, { value }] of rows) await checkStoredRow(table, index, id, value);
       await writer.fillIndex(toListedIndex(index, false), rows);
     });
     await list(true);
@@ -244,25 +264,6 @@ export async function rewriteTable(table: TableParts, signal: AbortSignal | unde
   return changedRows + repair.changedRows;
 }
 
-/** Without `ids`, it deletes all rows. */
-export async function clearTable(
-  table: TableParts,
-  options: ChangeOptions,
-  ids?: AsyncIterable<string>,
-): Promise<number> {
-  let deletedRows = 0;
-  await walkRows(
-    table,
-    options,
-    (writer, rows) => writer.deleteRows(rows),
-    (count) => {
-      deletedRows += count;
-    },
-    ids,
-  );
-  return deletedRows;
-}
-
 async function listFirstKeys(buffer: TransactionBuffer, prefix: string, limit: number): Promise<Buffer[]> {
   const keys: Buffer[] = [];
   for await (const { keyBytes } of readTransactionRange(buffer, { prefix, limit }))
@@ -309,7 +310,9 @@ async function dropIfEmpty({ layout }: TableParts, buffer: TransactionBuffer) {
 async function withStoredKey(table: TableParts, signal: AbortSignal | undefined): Promise<TableParts> {
   const stored = await readStoredCatalog(table, signal);
   if (stored === undefined) return table;
-  const layout = new TableLayout(table.layout.name, { key: parseStoredFields(stored).key as string[] });
+  const layout = new TableLayout(table.layout.name, {
+    key: removeKeyGuard(parseStoredFields(stored).key as string[]),
+  });
   return { ...table, layout, catalogs: new CatalogCache(layout) };
 }
 
@@ -330,7 +333,9 @@ export async function dropTable(table: TableParts, signal: AbortSignal | undefin
             remedy: 'Stop the writers of the table, and repeat the call.',
             hasTakenEffect: true,
           });
-        await clearTable(await withStoredKey(table, held.signal), held);
+        await walkRows(await withStoredKey(table, held.signal), held, (writer, rows) =>
+          writer.deleteRows(rows),
+        );
       }
     },
     { signal },

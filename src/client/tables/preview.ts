@@ -27,9 +27,9 @@ const MAX_NAMED_FIELDS = 10;
 
 function fitsIndexes({ layout }: TableParts, { id, stored }: EncodedRow): boolean {
   try {
-    return layout.indexes.every(
-      (index) => Buffer.from(layout.toEntryKey(index, id, stored) ?? '').length <= LIMITS.maxKeyBytes,
-    );
+    return layout.indexes
+      .flatMap((index) => layout.listEntries(index, id, stored))
+      .every(({ key }) => Buffer.byteLength(key) <= LIMITS.maxKeyBytes);
   } catch (error) {
     ignoreUnindexable(error);
     return false;

@@ -13,13 +13,20 @@ import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
 import { hasFields } from '../json/values.js';
 import { isFieldOfHeldLock } from '../known-options.js';
 import type { TableScan } from './index-pages.js';
-import type { TableLayout } from './layout.js';
-import { isNullCondition, isRangeCondition } from './lookups/conditions.js';
-import { AFTER_NULL, checkKeyLength, checkLeadingTuple, encodeArgument, NULL_PART } from './tuples.js';
+import type { IndexDefinition, TableLayout } from './layout.js';
+import { isNullCondition, isOneOfCondition, isRangeCondition } from './lookups/conditions.js';
+import {
+  AFTER_NULL,
+  checkKeyLength,
+  checkLeadingTuple,
+  encodeArgument,
+  findTupleEnd,
+  NULL_PART,
+} from './tuples.js';
 import type { KeyPart, RowRangeOptions } from './types.js';
 
 export type UncheckedRowRange = Omit<RowRangeOptions<never>, 'prefix' | 'from' | 'to'> &
-  Partial<Record<'where' | 'prefix' | 'from' | 'to' | 'filter', unknown>>;
+  Partial<Record<'where' | 'prefix' | 'from' | 'to' | 'filter' | 'offset', unknown>>;
 
 /** A value that a lookup compares with one field. */
 export interface FieldBound {
@@ -34,6 +41,8 @@ export interface FieldBound {
 
 export interface RowRange {
   readonly scan: TableScan;
+  /** The range with the keys before `after`. */
+  readonly whole: KeyRange;
   readonly bounds: readonly FieldBound[];
   /** The first field for which the range asks for null. */
   readonly nullField: string | undefined;
@@ -130,7 +139,7 @@ function parsePositional(builder: RangeBuilder, options: UncheckedRowRange): voi
 
 function toWhereError(fields: readonly string[], problem: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', `where ${problem}`, {
-    remedy: `Give values for the first fields of [${fields.join(', ')}], and for the next one range() with any of ${[...OPERATORS.keys()].join(', ')}. Other conditions need an index, or the filter of page.`,
+    remedy: `Give values or oneOf() for the first fields of [${fields.join(', ')}], and for the next one range() with any of ${[...OPERATORS.keys()].join(', ')}. Other conditions need an index, or a filter.`,
   });
 }
 
@@ -150,7 +159,7 @@ function listWhereFields(fields: readonly string[], options: UncheckedRowRange):
   const { where } = options;
   const mixed = POSITIONAL_BOUNDS.find((name) => options[name] !== undefined);
   if (mixed !== undefined) throw toWhereError(fields, `cannot be combined with ${mixed}`);
-  if (!hasFields(where) || isRangeCondition(where) || isNullCondition(where))
+  if (!hasFields(where) || isRangeCondition(where) || isNullCondition(where) || isOneOfCondition(where))
     throw toWhereError(fields, 'must be an object with fields');
   const names = Object.keys(where);
   const unknown = names.find((name) => !fields.includes(name));
@@ -195,12 +204,28 @@ function parsePosition(base: string, after: unknown): Buffer {
   return Buffer.concat([Buffer.from(base), Buffer.from(after, 'hex')]);
 }
 
+/** The position may be a key of another range. In a merge, the values that the ranges fix only break ties (`selection.ts`). */
+function skipMerged(
+  builder: RangeBuilder,
+  whole: KeyRange,
+  position: Buffer,
+  baseLength: number,
+  isReverse: boolean,
+): KeyRange {
+  const end = baseLength + findTupleEnd(position.toString('latin1', baseLength), builder.equalCount);
+  const prefix = Buffer.from(builder.prefix);
+  const key = Buffer.concat([prefix, position.subarray(end)]);
+  const followsOnTie = prefix.compare(position.subarray(0, end)) === (isReverse ? -1 : 1);
+  return followsOnTie ? restOfRange(whole, key, isReverse) : rangeBefore(whole, key, !isReverse);
+}
+
 /** `base` is what the keys of the rows, or of the index, begin with. Throws WRONG_ARGUMENTS or KEY_TOO_LARGE. */
 export function parseRowRange(
   base: string,
   fields: readonly string[],
   options: UncheckedRowRange,
   converted?: ConvertedValues,
+  isMerged = false,
 ): RowRange {
   const limit = checkLimit(options.limit);
   const builder = new RangeBuilder(base, fields, converted);
@@ -209,22 +234,40 @@ export function parseRowRange(
   const isReverse = parseFlag('reverse', options.reverse);
   const whole = toKeyRange({ ...builder.range, prefix: Buffer.from(prefix) });
   const after = options.after ?? '';
-  const range = after === '' ? whole : rangeBefore(whole, parsePosition(base, after), !isReverse);
+  let range = whole;
+  if (after !== '') {
+    const position = parsePosition(base, after);
+    range = isMerged
+      ? skipMerged(builder, whole, position, base.length, isReverse)
+      : rangeBefore(whole, position, !isReverse);
+  }
   return {
     scan: { prefix, range, isReverse, limit, signal: options.signal },
+    whole,
     bounds,
     nullField,
     bounded: { from: equalCount, to: equalCount + boundedCount },
   };
 }
 
-/** Copies options that have been parsed, because the caller may reuse them before a miss makes the reader parse them again. */
+/** Copies the options, because the caller may reuse them before a miss makes the reader parse them again. */
 export function captureValues({ where, prefix, ...options }: UncheckedRowRange): UncheckedRowRange {
   return {
     ...options,
-    where: hasFields(where) ? { ...where } : undefined,
-    prefix: Array.isArray(prefix) ? [...(prefix as unknown[])] : undefined,
+    where: hasFields(where) ? { ...where } : where,
+    prefix: Array.isArray(prefix) ? [...(prefix as unknown[])] : prefix,
   };
+}
+
+/** With `after`, the next page would skip as many rows again. */
+export function parseOffset({ offset = 0, after }: UncheckedRowRange): number {
+  if (typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0)
+    throw new QuoinError('WRONG_ARGUMENTS', 'offset must be a whole number from 0 on');
+  if (offset > 0 && (after ?? '') !== '')
+    throw new QuoinError('WRONG_ARGUMENTS', 'offset cannot be combined with after', {
+      remedy: 'Leave out offset when you continue from the next of a page.',
+    });
+  return offset;
 }
 
 function toClearError(problem: string): QuoinError {
@@ -236,7 +279,11 @@ function toClearError(problem: string): QuoinError {
 const isEmptyObject = (value: unknown): boolean => hasFields(value) && Object.keys(value).length === 0;
 
 /** A read accepts an empty bound. Here it would delete more rows than the caller has meant. */
-export function checkClearOptions(layout: TableLayout, options: unknown): void {
+export function checkClearOptions(
+  layout: TableLayout,
+  index: IndexDefinition | undefined,
+  options: unknown,
+): void {
   if (!hasFields(options))
     throw toClearError("takes an object with options, such as { where: { user: 'ada' } }");
   for (const [name, value] of Object.entries(options)) {
@@ -251,8 +298,12 @@ export function checkClearOptions(layout: TableLayout, options: unknown): void {
   for (const [field, wanted] of Object.entries(options.where ?? {}))
     if (isRangeCondition(wanted) && (isEmptyObject(wanted.bounds) || wanted.bounds.startsWith === ''))
       throw toClearError(`has got an empty condition for the field ${field}`);
+  const [{ name }, key] = [layout, index?.fields ?? layout.key];
+  if (index !== undefined && (options.where ?? options.prefix ?? options.from ?? options.to) === undefined)
+    throw new QuoinError('WRONG_ARGUMENTS', `clear of index '${index.name}' deletes rows, and needs where`, {
+      remedy: 'Use clear of the table to delete all rows, and dropIndex to remove the index.',
+    });
   // The types do not reveal a forgotten prefix if two fields have the same one.
-  const { name, key } = layout;
   for (const bound of (options.prefix ?? options.where) === undefined ? [options.from, options.to] : [])
     if (Array.isArray(bound) && bound.length > 0 && bound.length < key.length)
       throw new QuoinError(

@@ -6,22 +6,23 @@ import type { CallOptions } from '../bucket/inputs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
 import { decodePages, InvalidValues } from '../json/invalid-values.js';
 import { isThenable } from '../json/values.js';
+import { getIndexFields } from './indexes/fields.js';
 import { type FoundRow, IndexFollower } from './indexes/follower.js';
 import { IndexLoop } from './indexes/open-loops.js';
-import type { DeclaredIndex, StoredFields, TableLayout } from './layout.js';
+import { type DeclaredIndex, type TableLayout, tryParseFields } from './layout.js';
+import { mergeRanges } from './lookups/merge.js';
+import { RowSelection } from './lookups/selection.js';
 import type { TableParts } from './parts.js';
-import { captureValues, parseRowRange, type RowRange, type UncheckedRowRange } from './range.js';
+import { parseOffset, type RowRange, type UncheckedRowRange } from './range.js';
 import type { RowFormat } from './row-format.js';
 import type { RowSource } from './row-sources.js';
-import { type ParsedKey, parseLookupKey, toKeyScalar } from './tuples.js';
+import { type ParsedKey, parseLookupKey } from './tuples.js';
 import type { RowEntry, RowPage } from './types.js';
 import { requireAllKeys } from './visibility.js';
 
 interface RowQuery {
   readonly index: DeclaredIndex | undefined;
-  /** What the keys of the rows, or of the index, begin with. */
-  readonly base: string;
-  readonly fields: readonly string[];
+  readonly selection: RowSelection;
   readonly purpose: 'read' | 'count' | 'clear';
 }
 
@@ -39,9 +40,20 @@ async function* limitPages(pages: AsyncIterable<FoundRow[]>, limit: number): Asy
   }
 }
 
+function parseFilter({ filter }: UncheckedRowRange): ((row: object) => unknown) | undefined {
+  if (filter !== undefined) checkCallback('filter', filter);
+  return filter as ((row: object) => unknown) | undefined;
+}
+
 /** The names of tables and indexes are ASCII, so `base` has as many bytes as characters. */
 function toPosition(key: Buffer, base: string): string {
   return key.toString('hex', base.length);
+}
+
+/** Returns whether several elements of one row's array can be selected. */
+function mayRepeatRows(index: DeclaredIndex, { isMerged, first }: RowSelection): boolean {
+  const at = getIndexFields(index).findIndex(({ isArray }) => isArray);
+  return at >= 0 && (isMerged || at >= first.bounded.from);
 }
 
 export class TableReader {
@@ -118,9 +130,10 @@ export class TableReader {
   ): object | Promise<object> {
     if (index === undefined) return this.#format.read(id, bytes, stored);
     // The schema and `upgrade` may change their input.
-    const indexed = index.fields.map((field) => toKeyScalar(stored?.[field]));
+    const fields = getIndexFields(index);
+    const indexed = fields.map((field) => field.summarize(stored));
     const check = (row: object): object | Promise<object> =>
-      index.fields.every((field, at) => indexed[at] === toKeyScalar((row as StoredFields)[field]))
+      fields.every((field, at) => indexed[at] === field.summarize(row))
         ? row
         : this.#parts.staleRows.checkFound(index, id, signal).then(() => row);
     const row = this.#format.read(id, bytes, stored);
@@ -133,7 +146,14 @@ export class TableReader {
     options: UncheckedRowRange = {},
   ): AsyncIterable<RowEntry<object>> {
     return decodePages(() => {
-      const { pages, base, limit } = this.#findRows(index, options, 'read');
+      checkBucketOptions('table.entries', options);
+      const [filter, limit] = [parseFilter(options), checkLimit(options.limit)];
+      const widens = filter !== undefined && limit < DEFAULT_PAGE_ROWS;
+      const { pages, base } = this.#findRows(
+        index,
+        widens ? { ...options, limit: DEFAULT_PAGE_ROWS } : options,
+        'read',
+      );
       const decode = (found: FoundRow): RowEntry<object> | Promise<RowEntry<object>> => {
         const position = toPosition(found.key, base);
         const row = this.#decode(index, found, options.signal);
@@ -141,7 +161,15 @@ export class TableReader {
           ? row.then((value: object) => ({ value, position }))
           : { value: row, position };
       };
-      return { pages, decode, onInvalid: this.#format.options.onInvalid, signal: options.signal, limit };
+      const select = filter && (({ value }: RowEntry<object>) => filter(value));
+      return {
+        pages,
+        decode,
+        select,
+        onInvalid: this.#format.options.onInvalid,
+        signal: options.signal,
+        limit,
+      };
     });
   }
 
@@ -149,10 +177,11 @@ export class TableReader {
   async page(index: DeclaredIndex | undefined, options: UncheckedRowRange = {}): Promise<RowPage<object>> {
     checkBucketOptions('table.page', options);
     const limit = checkLimit(options.limit ?? DEFAULT_PAGE_ROWS);
-    const { filter, ...range } = options as UncheckedRowRange & { filter?: (row: object) => unknown };
-    if (filter !== undefined) checkCallback('filter', filter);
-    const readAhead = filter === undefined ? limit : Math.max(limit, DEFAULT_PAGE_ROWS);
-    const { pages, base } = this.#findRows(index, { ...range, limit: readAhead + 1 }, 'read');
+    const filter = parseFilter(options);
+    let skippedRows = parseOffset(options);
+    const readAhead = Math.max(skippedRows + limit, filter === undefined ? 0 : DEFAULT_PAGE_ROWS);
+    const range = { ...options, limit: Math.min(readAhead + 1, Number.MAX_SAFE_INTEGER) };
+    const { pages, base } = this.#findRows(index, range, 'read');
     const invalid = new InvalidValues(this.#format.options.onInvalid);
     const rows: object[] = [];
     const finish = (next: string | undefined): RowPage<object> => {
@@ -163,6 +192,7 @@ export class TableReader {
     let lastKey: Buffer | undefined;
     for await (const page of pages)
       for (const found of page) {
+        if (filter === undefined && skippedRows-- > 0) continue;
         if ((filter === undefined ? seenRows++ : rows.length) === limit)
           return finish(toPosition(lastKey!, base));
         lastKey = found.key;
@@ -174,41 +204,106 @@ export class TableReader {
           await invalid.add(error);
           continue;
         }
-        if (filter === undefined || (await filter(row))) rows.push(row);
+        if (filter === undefined || ((await filter(row)) && skippedRows-- <= 0)) rows.push(row);
       }
     return finish(undefined);
   }
 
   /** Walks the range, because clients of 0.6 would not maintain a counter. */
   async count(index: DeclaredIndex | undefined, options: UncheckedRowRange = {}): Promise<number> {
-    const { pages, limit } = this.#findRows(index, options, 'count');
+    checkBucketOptions('table.count', options);
     let count = 0;
+    if (options.filter !== undefined) {
+      for await (const _ of this.entries(index, options)) count++;
+      return count;
+    }
+    const { pages, limit } = this.#findRows(index, options, 'count');
     for await (const page of limitPages(pages, limit)) count += page.length;
     return count;
   }
 
-  /** Yields the ids of a range of the primary key. It rejects a bound of the wrong type before the first id. */
-  async *listIds(options: UncheckedRowRange): AsyncIterable<string> {
-    const { pages, limit } = this.#findRows(undefined, options, 'clear');
-    for await (const page of limitPages(pages, limit)) for (const { id } of page) yield id;
+  /** Lists the rows that `clear` deletes. It rejects a bound of the wrong type before the first id. */
+  listIds(index: DeclaredIndex | undefined, options: UncheckedRowRange) {
+    checkBucketOptions('table.clear', options);
+    const { pages, limit, selection } = this.#findRows(index, options, 'clear');
+    async function* listIds(): AsyncIterable<string> {
+      for await (const page of limitPages(pages, limit)) for (const { id } of page) yield id;
+    }
+    return { ids: listIds(), selection };
   }
 
   #findRows(index: DeclaredIndex | undefined, options: UncheckedRowRange, purpose: RowQuery['purpose']) {
-    checkBucketOptions(purpose === 'read' ? 'table.entries' : `table.${purpose}`, options);
     const { name, key, rowPrefix } = this.#layout;
     const base = index === undefined ? rowPrefix : this.#layout.toIndexPrefix(index.name);
-    const query = { index, base, fields: index?.fields ?? key, purpose };
-    const range = parseRowRange(base, query.fields, options);
-    if (index === undefined && range.nullField !== undefined)
+    const selection = new RowSelection(base, index?.fields ?? key, options);
+    const { nullField, scan } = selection.first;
+    if (index === undefined && nullField !== undefined)
       throw new QuoinError(
         'WRONG_ARGUMENTS',
-        `isNull() needs an index, because the field ${range.nullField} of the primary key of table '${name}' is never null`,
+        `isNull() needs an index, because the field ${nullField} of the primary key of table '${name}' is never null`,
       );
-    const pages =
-      range.bounds.length === 0
-        ? this.#listPages(query, range)
-        : this.#listChecked(query, range, captureValues(options));
-    return { pages, base, limit: range.scan.limit };
+    const query = { index, selection, purpose };
+    const ranges = selection.ranges.map(({ range, options: own }) =>
+      range.bounds.length === 0 ? this.#listPages(query, range) : this.#listChecked(query, range, own),
+    );
+    let pages = selection.isMerged ? mergeRanges(selection, ranges) : ranges[0]!;
+    if (selection.isMerged && this.#source.isTransaction) pages = this.#refreshRows(index, pages);
+    if (index !== undefined) pages = this.#omitRepeats(index, selection, pages);
+    return { pages, base, selection, limit: scan.limit };
+  }
+
+  /** A merge reads ahead in each range, and the loop may have written those rows since. */
+  async *#refreshRows(
+    index: DeclaredIndex | undefined,
+    pages: AsyncIterable<FoundRow[]>,
+  ): AsyncIterable<FoundRow[]> {
+    const [source, layout] = [this.#source, this.#layout];
+    const { lastWrite } = source;
+    for await (const page of pages)
+      for (const found of page) {
+        const { key, id } = found;
+        if (source.lastWrite === lastWrite) {
+          yield [found];
+          continue;
+        }
+        const bytes = (await source.read(layout.rowPrefix + id, undefined))?.value;
+        if (bytes === undefined) continue;
+        const stored = tryParseFields(bytes);
+        if (index === undefined) yield [{ key, id, bytes }];
+        else if (stored !== undefined && layout.hasEntry(index, id, stored, key.toString('utf8')))
+          yield [{ key, id, bytes, stored }];
+      }
+  }
+
+  /** A row may move ahead during the loop, and an array may give it several of the selected entries. */
+  async *#omitRepeats(
+    index: DeclaredIndex,
+    selection: RowSelection,
+    pages: AsyncIterable<FoundRow[]>,
+  ): AsyncIterable<FoundRow[]> {
+    const { isTransaction } = this.#source;
+    const mayRepeat = mayRepeatRows(index, selection);
+    // The loop of a transaction does not see the entries that it adds, but it may remove the one that was a row's first.
+    const seenIds = isTransaction && mayRepeat ? new Set<string>() : undefined;
+    const loop = isTransaction ? undefined : new IndexLoop(this.#parts.bucket, selection);
+    const isFirst = ({ key, id, stored }: FoundRow): boolean => {
+      const rank = selection.rank(key);
+      const hasEarlier = this.#layout.listEntries(index, id, stored).some((entry) => {
+        const other = Buffer.from(entry.key);
+        return selection.precedes(selection.rank(other), rank) && selection.has(other, 'whole');
+      });
+      if (hasEarlier || seenIds?.has(id) === true) return false;
+      seenIds?.add(id);
+      return true;
+    };
+    try {
+      for await (const page of pages) {
+        const rows = mayRepeat ? page.filter(isFirst) : page;
+        yield loop?.admit(rows) ?? rows;
+      }
+    } finally {
+      loop?.close();
+    }
   }
 
   /** Checks the types of the bounds before the first row. If there is none, it tries the values as the schema would store them. */
@@ -217,8 +312,8 @@ export class TableReader {
     range: RowRange,
     options: UncheckedRowRange | undefined,
   ): AsyncIterable<FoundRow[]> {
-    const { base, fields, purpose } = query;
-    const lookup = { base, bounds: range.bounds, signal: range.scan.signal };
+    const { selection, purpose } = query;
+    const lookup = { base: selection.base, bounds: range.bounds, signal: range.scan.signal };
     let isEmpty = true;
     for await (const page of this.#listPages(query, range)) {
       if (isEmpty && page.length > 0) {
@@ -230,18 +325,22 @@ export class TableReader {
     if (!isEmpty || options === undefined) return;
     const converted = await this.#parts.misses.resolve(lookup);
     if (converted !== undefined)
-      yield* this.#listChecked(query, parseRowRange(base, fields, options, converted), undefined);
+      yield* this.#listChecked(query, selection.open(options, converted), undefined);
   }
 
-  #listPages({ index, base, purpose }: RowQuery, range: RowRange): AsyncIterable<FoundRow[]> {
-    return index === undefined ? this.#listRows(range, purpose) : this.#listIndexed(index, base, range);
+  #listPages({ index, purpose }: RowQuery, range: RowRange): AsyncIterable<FoundRow[]> {
+    return index === undefined ? this.#listRows(range, purpose) : this.#listIndexed(index, range, purpose);
+  }
+
+  /** The commit of a transaction checks the right to its ranges itself. */
+  async #requireAllKeys({ range, signal }: RowRange['scan']): Promise<void> {
+    if (!this.#source.isTransaction && !isEmptyRange(range))
+      await requireAllKeys(this.#parts.bucket, this.#layout.name, findRangePrefix(range), signal);
   }
 
   async *#listRows({ scan }: RowRange, purpose: RowQuery['purpose']): AsyncIterable<FoundRow[]> {
-    const { name, rowPrefix } = this.#layout;
-    const { length } = rowPrefix;
-    if (purpose === 'clear' && !isEmptyRange(scan.range))
-      await requireAllKeys(this.#parts.bucket, name, findRangePrefix(scan.range), scan.signal);
+    const { length } = this.#layout.rowPrefix;
+    if (purpose === 'clear') await this.#requireAllKeys(scan);
     for await (const page of this.#source.listRows(scan, purpose !== 'read'))
       yield page.map(({ key, keyBytes, value }) => ({ key: keyBytes, id: key.slice(length), bytes: value }));
   }
@@ -253,30 +352,28 @@ export class TableReader {
     page: FoundRow[],
   ): Promise<FoundRow[]> {
     const { staleRows } = this.#parts;
-    const fields = index.fields.slice(0, bounded.from);
+    const fields = getIndexFields(index).slice(0, bounded.from);
     const rows: FoundRow[] = [];
     for (const row of page) {
-      const nulls = fields.filter((field) => toKeyScalar(row.stored?.[field]) === undefined);
+      const nulls = fields.filter((field) => field.getScalar(row.stored) === undefined);
       if ((await staleRows.findStaleField(row.id, row.bytes, nulls)) === undefined) rows.push(row);
       else await staleRows.checkFound(index, row.id, scan.signal);
     }
     return rows;
   }
 
-  async *#listIndexed(index: DeclaredIndex, base: string, range: RowRange): AsyncIterable<FoundRow[]> {
-    const { bucket, staleRows } = this.#parts;
-    // The loop of a transaction does not see the entries that it adds.
-    const loop = this.#source.isTransaction ? undefined : new IndexLoop(bucket, base, range.scan);
-    try {
-      for await (const page of this.#follower.followRange(index, range)) {
-        const sampling = staleRows.checkFirstUse(index, range.scan.signal);
-        if (sampling !== undefined) await sampling;
-        const rows = range.nullField === undefined ? page : await this.#omitStaleNulls(index, range, page);
-        yield loop?.admit(rows) ?? rows;
-      }
-      await staleRows.checkFirstUse(index, range.scan.signal);
-    } finally {
-      loop?.close();
+  async *#listIndexed(
+    index: DeclaredIndex,
+    range: RowRange,
+    purpose: RowQuery['purpose'],
+  ): AsyncIterable<FoundRow[]> {
+    const { staleRows } = this.#parts;
+    if (purpose === 'clear') await this.#requireAllKeys(range.scan);
+    for await (const page of this.#follower.followRange(index, range)) {
+      const sampling = staleRows.checkFirstUse(index, range.scan.signal);
+      if (sampling !== undefined) await sampling;
+      yield range.nullField === undefined ? page : await this.#omitStaleNulls(index, range, page);
     }
+    await staleRows.checkFirstUse(index, range.scan.signal);
   }
 }

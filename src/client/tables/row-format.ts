@@ -24,6 +24,7 @@ import {
 } from '../json/values.js';
 import { runOutside } from '../transactions/outer-calls.js';
 import { type FieldPath, listFieldValues, mapFieldValues, removeField } from './field-paths.js';
+import type { IndexField } from './indexes/fields.js';
 import {
   parseStoredFields,
   type StoredFields,
@@ -111,40 +112,64 @@ export class RowFormat {
   }
 
   /** Returns the fields of the key and the declared indexes that are not stored as they are read. */
-  listStaleFields(stored: StoredFields, value: object): string[] {
-    return this.#layout.indexedFields.filter(
-      (field) => toKeyScalar(stored[field]) !== toKeyScalar((value as StoredFields)[field]),
+  listStaleFields(stored: StoredFields, value: object): IndexField[] {
+    return this.#layout.indexedFields.filter((field) => field.summarize(stored) !== field.summarize(value));
+  }
+
+  #toIndexableRow(stored: StoredFields, value: object): EncodedRow {
+    const layout = this.#layout;
+    const id = layout.toId(stored);
+    for (const index of layout.indexes) layout.checkIndexable(index, stored);
+    return { id, stored, value };
+  }
+
+  #toUnstableError(field: string): QuoinError {
+    return new QuoinError(
+      'WRONG_ARGUMENTS',
+      `the schema of table '${this.#layout.name}' changes the field ${field} at each read, so it cannot be in a key or an index`,
     );
+  }
+
+  /** Stores the values of the indexed paths as they are read. */
+  async #normalizePaths(input: StoredFields, value: object): Promise<StoredFields> {
+    let stored = input;
+    for (const field of this.#layout.indexedFields) {
+      if (!field.isPath) continue;
+      for (const read of field.listValues(value)) checkKeyDate(read);
+      if (field.summarize(stored) === field.summarize(value)) continue;
+      stored = parseStoredFields(toRowBytes(field.withValuesFrom(stored, value)));
+      if (field.summarize(stored) !== field.summarize(value) || !(await this.readsAs(stored, value)))
+        throw this.#toUnstableError(field.name);
+    }
+    return stored;
   }
 
   /** Rejects with WRONG_ARGUMENTS. `replaced` is the stored row that the input is made of, whose transforms are not held against it. */
   async encode(input: unknown, retained?: RetainedFields, replaced?: StoredFields): Promise<EncodedRow> {
-    const { name, indexedFields } = this.#layout;
+    const { indexedFields } = this.#layout;
     const encoded = await this.#json.encodeChecked(this.#writeKey, input, retained);
     const { text, value } = encoded;
-    if (text === undefined && hasFields(encoded.stored))
-      return { id: this.#layout.toId(encoded.stored), stored: encoded.stored, value };
+    if (text === undefined && hasFields(encoded.stored)) return this.#toIndexableRow(encoded.stored, value);
     let stored = parseStoredFields(Buffer.from(text ?? JSON.stringify(encoded.stored)));
     // A schema may normalize a field, such as the case of an address. Any field can get an index later.
     for (const [field, read] of Object.entries(value)) {
-      const isIndexed = indexedFields.includes(field);
+      const isIndexed = indexedFields.some(({ name, isPath }) => !isPath && name === field);
       if (isIndexed) checkKeyDate(read);
       if (toKeyScalar(read) === toKeyScalar(stored[field])) continue;
       const normalized = { ...stored, [field]: toKeyScalar(read) };
       if (await this.readsAs(normalized, value)) stored = normalized;
-      else if (isIndexed)
-        throw new QuoinError(
-          'WRONG_ARGUMENTS',
-          `the schema of table '${name}' changes the field ${field} at each read, so it cannot be in a key or an index`,
-        );
+      else if (isIndexed) throw this.#toUnstableError(field);
     }
+    if (indexedFields.some(({ isPath }) => isPath)) stored = await this.#normalizePaths(stored, value);
     invariant(
-      this.listStaleFields(stored, value).every((field) => !Object.keys(value).includes(field)),
+      this.listStaleFields(stored, value).every(
+        ({ name, isPath }) => !(isPath || Object.keys(value).includes(name)),
+      ),
       'an indexed field is stored as it is read',
     );
     const checked = await runProbing(this.#json.checkTransforms(this.#writeKey, stored, value, replaced));
     if (checked !== stored) stored = parseStoredFields(toRowBytes(checked as StoredFields));
-    return { id: this.#layout.toId(stored), stored, value };
+    return this.#toIndexableRow(stored, value);
   }
 
   /** Rejects with WRONG_ARGUMENTS if the schema would accept its output for this row, and make something else of it. */
@@ -201,13 +226,13 @@ export class RowFormat {
 
   /** Encoding stores the fallback of `.catch`, which would erase a value that only newer code understands. */
   async #restoreFields({ stored, value }: EncodedRow, others: StoredFields): Promise<StoredFields> {
-    const { key, indexedFields } = this.#layout;
+    const { key } = this.#layout;
     let restored = stored;
     for (const [field, old] of Object.entries(others)) {
       if (old === undefined || key.includes(field) || !Object.hasOwn(value, field)) continue;
       if (findDifferingPath(old, stored[field]) === undefined) continue;
       const row = { ...restored, [field]: old };
-      if (indexedFields.includes(field) && !(await this.ignoresField(row, [field], value))) continue;
+      if (await this.#makesStale(row, field, value)) continue;
       const read = (await this.decode('', toRowBytes(row)).catch(() => undefined)) as
         | StoredFields
         | undefined;
@@ -219,6 +244,34 @@ export class RowFormat {
       if (read !== undefined && !needsDefault) restored = row;
     }
     return restored;
+  }
+
+  /** Returns whether an index would miss the row because of this top-level field, although no `.catch` hides its value. */
+  async #makesStale(row: StoredFields, name: string, value: object): Promise<boolean> {
+    for (const field of this.#layout.indexedFields) {
+      if (field.names[0] !== name || (field.isPath && field.summarize(row) === field.summarize(value)))
+        continue;
+      if (!(await this.hasFallback(row, field, value, new Set(field.listValues(row).map(toKeyScalar)))))
+        return true;
+    }
+    return false;
+  }
+
+  /** Like `ignoresField`. An array may have a fallback for some elements, so those in `kept` need not be one. */
+  async hasFallback(
+    input: unknown,
+    field: IndexField,
+    output: object,
+    kept: ReadonlySet<unknown> = new Set(),
+  ): Promise<boolean> {
+    if (!field.isArray) return await this.ignoresField(input, field.names, output);
+    for (const invalid of [Symbol('invalid'), Number.NaN]) {
+      const read = await this.tryParse(copyPlainData(field.withValue(input, invalid)));
+      if (read === undefined) return false;
+      const allowed = kept.union(new Set(field.listValues(read).map(toKeyScalar)));
+      if (!field.listValues(output).every((element) => allowed.has(toKeyScalar(element)))) return false;
+    }
+    return true;
   }
 
   /** Returns whether `output` has a fallback in this field: the schema makes the same of values that fit no type. */
@@ -250,10 +303,12 @@ export class RowFormat {
     const stored = await this.keepUnknownFields(row, bytes);
     // A field that no read shows must not keep the row in an index.
     const stale = this.listStaleFields(stored, row.value).filter(
-      (field) => !this.#layout.key.includes(field),
+      ({ name }) => !this.#layout.key.includes(name),
     );
-    let kept = omitFields(stored, await this.#selectIgnored(stored, stale, row.value));
-    for (const path of this.dropped.map((field) => field.split('.'))) {
+    const topLevel = stale.filter(({ isPath }) => !isPath).map(({ name }) => name);
+    let kept = omitFields(stored, await this.#selectIgnored(stored, topLevel, row.value));
+    const nested = stale.filter(({ isPath }) => isPath).map(({ names }) => names);
+    for (const path of [...nested, ...this.dropped.map((field) => field.split('.'))]) {
       if (listFieldValues(row.value, path).length > 0) continue;
       const without = parseStoredFields(toRowBytes(removeField(kept, path)));
       const isRemoved = findDifferingPath(without, kept) !== undefined;

@@ -16,6 +16,7 @@ import {
   mapFieldValues,
   removeField,
 } from './field-paths.js';
+import type { IndexField } from './indexes/fields.js';
 import { parseStoredFields, type StoredFields } from './layout.js';
 import { type EncodedRow, type RowFormat, toRowBytes } from './row-format.js';
 import { quoteTuple } from './tuples.js';
@@ -155,16 +156,15 @@ export async function encodeRepairedRow(
   format: RowFormat,
   migrated: EncodedRow,
   bytes: Buffer,
-  indexedFields: readonly string[],
+  indexedFields: readonly IndexField[],
   isOutdated: boolean,
 ): Promise<EncodedRow> {
   const before = parseStoredFields(bytes);
   const rewritten = parseStoredFields(toRowBytes(migrated.stored));
   const after = { ...rewritten, ...(await findCaughtFields(format, migrated, bytes)) };
-  const indexed = {
-    ...before,
-    ...Object.fromEntries(Object.entries(after).filter(([name]) => indexedFields.includes(name))),
-  };
+  const indexed = indexedFields
+    .filter(({ names }) => Object.hasOwn(after, names[0]!))
+    .reduce((row, field) => field.withValuesFrom(row, after), before);
   // An `upgrade` may recognize today's form by one field, and then misread a row that has only a part of that form.
   for (const stored of [addMissingFields(indexed, after), indexed, addMissingFields(after, before)]) {
     if (!areEqual(stored, after) && !(await format.readsAs(stored, migrated.value))) continue;

@@ -23,6 +23,8 @@ type ListedPages = AsyncIterable<readonly TransactionKeyedEntry[]>;
 
 export interface RowSource {
   readonly isTransaction: boolean;
+  /** Changes its identity with each write of a table in the transaction. */
+  readonly lastWrite: unknown;
   read(key: string, signal: AbortSignal | undefined): Promise<TransactionEntry | undefined>;
   listRows(scan: TableScan, keysOnly: boolean): ListedPages;
   /** Resolves to undefined if the caller has to `read` the entry and its row. */
@@ -31,8 +33,8 @@ export interface RowSource {
   followRange(scan: TableScan): AsyncIterable<IndexPage | ListedEntries>;
 }
 
-function toListing({ range, isReverse, limit, signal }: TableScan) {
-  const pageSize = Math.min(limit, DEFAULT_PAGE_SIZE);
+function toListing({ range, isReverse, limit, pageRows, signal }: TableScan) {
+  const pageSize = Math.min(pageRows?.max ?? limit, DEFAULT_PAGE_SIZE);
   return { from: range.from, to: range.to ?? '', reverse: isReverse, pageSize, signal };
 }
 
@@ -44,6 +46,7 @@ function toEntry(record: IndexPageRecord | undefined): Entry | undefined {
 
 export class BucketRowSource implements RowSource {
   readonly isTransaction = false;
+  readonly lastWrite = undefined;
   readonly #bucket: StructureBucket;
   readonly #pages = new IndexPageFetcher();
 
@@ -51,8 +54,9 @@ export class BucketRowSource implements RowSource {
     this.#bucket = bucket;
   }
 
-  join(buffer: TransactionBuffer, layout: TableLayout): RowSource {
-    return new TransactionRowSource(buffer, layout, this.#pages);
+  /** Reads wait for the transaction's earlier writes, unless they are part of one, which they would wait for forever. */
+  join(buffer: TransactionBuffer, layout: TableLayout, isPartOfWrite = false): RowSource {
+    return new TransactionRowSource(buffer, layout, this.#pages, isPartOfWrite);
   }
 
   read(key: string, signal: AbortSignal | undefined): Promise<Entry | undefined> {
@@ -89,28 +93,39 @@ class TransactionRowSource implements RowSource {
   readonly #buffer: TransactionBuffer;
   readonly #layout: TableLayout;
   readonly #pages: IndexPageFetcher;
+  readonly #isPartOfWrite: boolean;
 
-  constructor(buffer: TransactionBuffer, layout: TableLayout, pages: IndexPageFetcher) {
+  constructor(
+    buffer: TransactionBuffer,
+    layout: TableLayout,
+    pages: IndexPageFetcher,
+    isPartOfWrite: boolean,
+  ) {
     this.#buffer = buffer;
     this.#layout = layout;
     this.#pages = pages;
+    this.#isPartOfWrite = isPartOfWrite;
+  }
+
+  get lastWrite(): Promise<unknown> | undefined {
+    return this.#isPartOfWrite ? undefined : this.#buffer.lastInSequence;
   }
 
   async read(key: string): Promise<TransactionEntry | undefined> {
     const buffer = this.#buffer;
-    await buffer.lastInSequence;
+    await this.lastWrite;
     return await (key === this.#layout.catalogKey ? buffer.readShared(key) : buffer.read(key));
   }
 
   /** Each row is a page of its own, because the loop may write the rows that follow it. */
   async *listRows(scan: TableScan): ListedPages {
-    await this.#buffer.lastInSequence;
+    await this.lastWrite;
     for await (const row of readTransactionRange(this.#buffer, toListing(scan))) yield [row];
   }
 
   async followEntry(key: string): Promise<undefined> {
-    const { source, signal, lastInSequence } = this.#buffer;
-    await lastInSequence;
+    const { source, signal } = this.#buffer;
+    await this.lastWrite;
     this.#buffer.readAhead(Buffer.from(key), async () => {
       const page = await this.#pages.fetchEntry(source, key, signal);
       if (page === undefined) return await source.getEntry(key, { signal });
@@ -121,7 +136,7 @@ class TransactionRowSource implements RowSource {
 
   async *followRange(scan: TableScan): AsyncIterable<ListedEntries> {
     const buffer = this.#buffer;
-    await buffer.lastInSequence;
+    await this.lastWrite;
     yield readTransactionRange(buffer, toListing(scan), this.#listStored({ ...scan, signal: buffer.signal }));
   }
 

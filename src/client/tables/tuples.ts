@@ -100,6 +100,13 @@ export function decodeTuple(text: string): (Scalar | null)[] {
   return text.split('#').slice(0, -1).map(decodePart);
 }
 
+/** Returns the length of the first `count` values of an encoded tuple, or of all that it has. */
+export function findTupleEnd(text: string, count: number): number {
+  let end = 0;
+  for (let left = count; left > 0; left--) end = text.indexOf('#', end) + 1 || text.length;
+  return end;
+}
+
 /** Returns whether one of the values at these positions of an encoded tuple is null. */
 export function hasNullAt(text: string, from: number, to: number): boolean {
   return text.includes(NULL_PART) && text.split('#', to).includes('a', from);

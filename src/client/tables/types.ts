@@ -2,9 +2,17 @@
 import type { Changes } from '../bucket/changes.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import type { JsonOptions } from '../json/options.js';
-import type { KeyPart, NullCondition, RangeCondition } from './lookups/conditions.js';
+import type { FieldPathName, FieldType } from './indexes/path-types.js';
+import type { KeyPart, NullCondition, OneOfCondition, RangeCondition } from './lookups/conditions.js';
 
-export type { KeyPart, NullCondition, RangeBounds, RangeCondition } from './lookups/conditions.js';
+export type { FieldPathName, FieldType } from './indexes/path-types.js';
+export type {
+  KeyPart,
+  NullCondition,
+  OneOfCondition,
+  RangeBounds,
+  RangeCondition,
+} from './lookups/conditions.js';
 
 /** The names of the fields of `Row` whose type is `Allowed`. */
 export type FieldName<Row, Allowed> = string &
@@ -15,9 +23,12 @@ export type FieldName<Row, Allowed> = string &
 /** The fields of a primary key, which every row must have. */
 export type KeyFields<Row> = readonly FieldName<Row, KeyPart>[];
 
-/** An index with options. A plain list of fields is short for `{ fields }`. */
+/** An index with options. A plain list of fields is short for `{ fields, paths: false }`. */
 export interface IndexOptions<Fields> {
+  /** Each may be a path: `'address.city'` is a nested field, and `'tags[]'` each element of an array. One may pass through an array. */
   readonly fields: Fields;
+  /** `false` takes each field for a top-level name, even if it has a dot. */
+  readonly paths?: boolean | undefined;
   /**
    * `true` leaves out the rows in which one of the fields is null or missing. By default a new index has them, and a stored index that
    * lacks some makes `prepare` reject. `false` lets `prepare` add them.
@@ -25,12 +36,15 @@ export interface IndexOptions<Fields> {
   readonly sparse?: boolean | undefined;
 }
 
-/** The declaration of an index whose fields have these names. */
-export type IndexDeclaration<Name> = readonly Name[] | IndexOptions<readonly Name[]>;
+/** The declaration of an index whose fields have these top-level names, or these paths. */
+export type IndexDeclaration<Name, Path = Name> =
+  | readonly Name[]
+  | (IndexOptions<readonly Path[]> & { readonly paths?: true | undefined })
+  | (IndexOptions<readonly Name[]> & { readonly paths: false });
 
 /** The fields of each index, by its name. Null and a missing field sort first, and never collide in a unique index. */
 export type IndexFields<Row> = Readonly<
-  Record<string, IndexDeclaration<FieldName<Row, KeyPart | null | undefined>>>
+  Record<string, IndexDeclaration<FieldName<Row, KeyPart | null | undefined>, FieldPathName<Row>>>
 >;
 
 /** The list of fields in the declaration of an index. */
@@ -66,13 +80,13 @@ export interface TableShape {
 
 /** The values of some fields, as a tuple. */
 export type FieldValues<Row, Fields> = {
-  readonly [At in keyof Fields]: NonNullable<Row[Fields[At] & keyof Row]>;
+  readonly [At in keyof Fields]: NonNullable<FieldType<Row, Fields[At]>>;
 };
 
 /** The values of all fields of a key. A single value needs no tuple. */
 export type RowKey<Row, Fields> =
   | FieldValues<Row, Fields>
-  | (Fields extends readonly [infer Only extends keyof Row] ? NonNullable<Row[Only]> : never);
+  | (Fields extends readonly [infer Only] ? NonNullable<FieldType<Row, Only>> : never);
 
 export interface RowWriteOptions extends ChangeOptions {
   /** Time to live in milliseconds, or `Infinity` for no expiry. Default: the bucket's, while `update` keeps the row's expiry. */
@@ -95,12 +109,16 @@ export interface RowRangeOptions<Values> extends CallOptions {
   readonly after?: string | null | undefined;
 }
 
-/** Values or `isNull()` for the first fields of a primary key or an index, and a value or a `range` for the next one. */
+/** What `where` takes for a field of this type. */
+export type FieldCondition<Value> =
+  | NonNullable<Value>
+  | OneOfCondition<NonNullable<Value>>
+  | RangeCondition<NonNullable<Value>>
+  | (null extends Value ? NullCondition : undefined extends Value ? NullCondition : never);
+
+/** Values, `oneOf` or `isNull()` for the first fields of a primary key or an index, and one of those or a `range` for the next one. */
 export type RowWhere<Row, Fields> = {
-  readonly [Name in Fields[number & keyof Fields] & keyof Row]?:
-    | NonNullable<Row[Name]>
-    | RangeCondition<NonNullable<Row[Name]>>
-    | (null extends Row[Name] ? NullCondition : undefined extends Row[Name] ? NullCondition : never);
+  readonly [Name in Fields[number & keyof Fields] & string]?: FieldCondition<FieldType<Row, Name>>;
 };
 
 export interface RowQueryOptions<Row, Fields> extends RowRangeOptions<FieldValues<Row, Fields>> {
@@ -108,9 +126,14 @@ export interface RowQueryOptions<Row, Fields> extends RowRangeOptions<FieldValue
   readonly where?: RowWhere<Row, Fields>;
 }
 
-export interface RowPageOptions<Row, Fields> extends RowQueryOptions<Row, Fields> {
-  /** Selects rows in the application, until the page is full or the range ends. The last page may then be empty. */
+export interface RowFilterOptions<Row, Fields> extends RowQueryOptions<Row, Fields> {
+  /** Selects rows in the application, until `limit` is reached or the range ends. The last page may then be empty. */
   readonly filter?: ((row: Row) => unknown) | undefined;
+}
+
+export interface RowPageOptions<Row, Fields> extends RowFilterOptions<Row, Fields> {
+  /** Skips this many rows, of those that `filter` selects. They are still read, so `after` is faster. It excludes `after`. */
+  readonly offset?: number | undefined;
 }
 
 export interface RowEntry<Row> {
@@ -192,11 +215,16 @@ export interface MigrationPreview {
 
 export interface TableIndex<Row, Fields> {
   /** Yields rows in the order of the fields. Outside a transaction, a row that moves meanwhile may be missed, and repeated if another store has moved it. */
-  entries(options?: RowQueryOptions<Row, Fields>): AsyncIterable<RowEntry<Row>>;
+  entries(options?: RowFilterOptions<Row, Fields>): AsyncIterable<RowEntry<Row>>;
   /** Returns the first rows of a range: `limit` of them, 100 by default, less those that `onInvalid` has received. */
   page(options?: RowPageOptions<Row, Fields>): Promise<RowPage<Row>>;
-  /** Counts the rows of a range by walking it. Rows that miss the schema count too. */
-  count(options?: RowQueryOptions<Row, Fields>): Promise<number>;
+  /** Counts the rows of a range by walking it. Without `filter`, rows that miss the schema count too. */
+  count(options?: RowFilterOptions<Row, Fields>): Promise<number>;
+  /**
+   * Deletes the rows of a range, and returns their number. It is atomic only inside a transaction, and commits batches otherwise.
+   * It rejects an unknown option, an empty condition, and a `from` or `to` for only some fields without `prefix`.
+   */
+  clear(options: RowQueryOptions<Row, Fields> & ChangeOptions): Promise<number>;
 }
 
 export interface UniqueIndex<Row, Fields> extends TableIndex<Row, Fields> {
@@ -236,6 +264,8 @@ export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<
   ): Promise<Shape['row'] | undefined>;
   /** Returns whether the row existed. */
   delete(key: RowKey<Shape['row'], Shape['key']>, options?: ChangeOptions): Promise<boolean>;
+  /** Like `clear` of an index, but by default it deletes all rows. The indexes and the version stay. */
+  clear(options?: RowQueryOptions<Shape['row'], Shape['key']> & ChangeOptions): Promise<number>;
   index<Name extends keyof Shape['unique']>(
     name: Name,
   ): UniqueIndex<Shape['row'], DeclaredFields<Shape['unique'][Name]>>;
@@ -266,11 +296,6 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   rewrite(options?: CallOptions): Promise<number>;
   /** Compares all rows with the schema and the declared indexes. It writes nothing. */
   check(options?: CallOptions): Promise<TableCheck>;
-  /**
-   * Deletes the rows of a range in batches, by default all, and returns their number. The indexes and the version stay.
-   * It rejects an unknown option, an empty condition, and a `from` or `to` for only some fields of the key without `prefix`.
-   */
-  clear(options?: RowQueryOptions<Shape['row'], Shape['key']> & ChangeOptions): Promise<number>;
   /** Deletes the rows, the indexes and the version. Returns whether the table existed. A later write creates it again. */
   drop(options?: CallOptions): Promise<boolean>;
   /** Removes an index with its entries. Returns whether it existed. */

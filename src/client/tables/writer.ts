@@ -15,10 +15,10 @@ import type { CatalogCache } from './catalog-cache.js';
 import type { StaleRowGuard } from './indexes/stale-rows.js';
 import {
   type ListedIndex,
-  mustBeUnique,
   type StoredFields,
   type TableCatalog,
   type TableLayout,
+  toCatalogBytes,
 } from './layout.js';
 import type { MissResolver } from './lookups/misses.js';
 import { markRow } from './marks.js';
@@ -93,7 +93,7 @@ export class TableWriter {
   }
 
   saveCatalog(catalog: TableCatalog): void {
-    this.#buffer.set(this.#layout.catalogKey, Buffer.from(JSON.stringify(catalog)), 0);
+    this.#buffer.set(this.#layout.catalogKey, toCatalogBytes(catalog), 0);
   }
 
   /** Writes all rows in their order, or none. Returns whether all of them were new. */
@@ -103,11 +103,7 @@ export class TableWriter {
       await Promise.all(
         rows.flatMap(({ id, stored }) => [
           this.readRow(id),
-          this.#entries.fetchEntries(
-            indexes.filter((index) => mustBeUnique(index, stored)),
-            id,
-            stored,
-          ),
+          this.#entries.fetchUniqueEntries(indexes, id, stored),
         ]),
       );
     }
@@ -149,16 +145,13 @@ export class TableWriter {
 
   #bufferUnread({ id, stored }: EncodedRow, catalog: TableCatalog, ttlMs: RowTtl): boolean {
     const layout = this.#layout;
-    layout.checkNoPaths(stored);
     const bytes = toRowBytes(stored);
     this.#misses.offer(stored, bytes);
     const writes = [{ key: Buffer.from(layout.rowPrefix + id), value: bytes, mustBeAbsent: true }];
     const value = Buffer.from(JSON.stringify(id));
-    for (const index of catalog.indexes) {
-      const key = layout.toEntryKey(index, id, stored);
-      if (key !== undefined)
-        writes.push({ key: Buffer.from(key), value, mustBeAbsent: mustBeUnique(index, stored) });
-    }
+    for (const index of catalog.indexes)
+      for (const { key, isUnique } of layout.listEntries(index, id, stored))
+        writes.push({ key: Buffer.from(key), value, mustBeAbsent: isUnique });
     const newTtlMs = ttlMs === 'keep' ? undefined : ttlMs;
     const isWritten = this.#buffer.setUnread(writes, newTtlMs);
     if (isWritten && layout.isOutdated(catalog)) markRow(this.#buffer, layout, catalog, id, newTtlMs);

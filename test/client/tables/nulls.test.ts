@@ -146,25 +146,14 @@ test.each([
 test('a field with a dot in its name can declare sparse', async () => {
   const Span = z.object({ id: z.int(), 'http.route': z.string().optional() });
   const open = (sparse: boolean) =>
-    bucket.table('spans', Span, { key: ['id'], indexes: { byRoute: { fields: ['http.route'], sparse } } });
+    bucket.table('spans', Span, {
+      key: ['id'],
+      indexes: { byRoute: { fields: ['http.route'], paths: false, sparse } },
+    });
   await open(true).setMany([{ id: 1 }, { id: 2, 'http.route': '/' }]);
   expect(await open(true).index('byRoute').count()).toBe(1);
   await open(false).prepare();
   expect(await open(false).index('byRoute').count()).toBe(2);
-});
-
-test.each(['address.city', 'tags[]'])('writes and builds reject the path %s in an index', async (path) => {
-  const Person = z.object({
-    id: z.int(),
-    address: z.object({ city: z.string() }),
-    tags: z.array(z.string()),
-  });
-  const row = { id: 1, address: { city: 'Bath' }, tags: ['new'] };
-  const people = bucket.table('people', Person, { key: ['id'], unique: { by: { fields: [path] } as never } });
-  await expect(people.insert(row)).rejects.toThrow('top-level fields');
-  await expect(people.set(row)).rejects.toThrow('top-level fields');
-  await bucket.table('people', Person, { key: ['id'] }).set(row);
-  await expect(people.prepare()).rejects.toThrow('top-level fields');
 });
 
 test('the command line shows the rows with null, and takes null in a prefix', async () => {

@@ -152,3 +152,44 @@ test('no write passes an unbuilt unique index of a table that 0.9 has stored wit
   await orders.prepare();
   await expect(orders.insert(row)).rejects.toHaveProperty('duplicate');
 });
+
+test('0.9 cannot write a table while it has an index of paths, and still reads rows by their key', async () => {
+  const Tagged = Order.extend({ tags: z.array(z.string()).optional() });
+  const old = openOld();
+  const row = { id: 1, userId: 'ada', shippedAt: 'today' };
+  // The old handle now remembers a catalog without the index.
+  await old.setMany([row, { ...row, id: 2 }]);
+  await old.insert({ ...row, id: 3 });
+  const indexes = { byUser: fields, byTag: { fields: ['tags[]'] } } as const;
+  const orders = bucket.table('orders', Tagged, { key, indexes });
+  await orders.prepare();
+  await orders.update(1, { tags: ['a', 'b'] });
+  const listAll = () => collect(bucket.entries({ prefix: 'table:orders:' }));
+  const before = await listAll();
+  for (const write of [
+    () => old.insert({ ...row, id: 4 }),
+    () => old.set(row),
+    () => old.setMany([row]),
+    () => old.setIfAbsent({ ...row, id: 4 }),
+    () => old.update(1, { userId: 'eve' }),
+    () => old.delete(1),
+    () => released!.bucket(bucket.name).transaction((tx) => tx.table(old).delete(1)),
+    () => old.clear(),
+    () => old.prepare(),
+    () => old.rewrite(),
+    () => old.dropIndex('byTag'),
+  ])
+    await expect(write()).rejects.toThrow('needs Quoin 0.10 or later');
+  expect([await listAll(), await old.get(1)]).toEqual([before, row]);
+  await orders.dropIndex('byTag');
+  await old.delete(1);
+  expect(await count(openNew())).toBe(2);
+});
+
+test('0.9 cannot write a table that was created with an index of paths', async () => {
+  const Nested = z.object({ id: z.int(), to: z.object({ city: z.string() }) });
+  const orders = bucket.table('orders', Nested, { key, unique: { byCity: { fields: ['to.city'] } } });
+  await orders.insert({ id: 1, to: { city: 'Bath' } });
+  await expect(openOld().insert({ id: 2, userId: 'ada' })).rejects.toThrow('needs Quoin 0.10 or later');
+  expect([await orders.drop(), await listKeys('')]).toEqual([true, []]);
+});

@@ -2,7 +2,9 @@
 import { QuoinError } from '../../../../src/base/errors.js';
 import { BucketHandle } from '../../../../src/client/bucket/bucket-handle.js';
 import { JsonFormat } from '../../../../src/client/json/json-format.js';
+import { IndexField } from '../../../../src/client/tables/indexes/fields.js';
 import { TableLayout } from '../../../../src/client/tables/layout.js';
+import { RowSelection } from '../../../../src/client/tables/lookups/selection.js';
 import { TableReader } from '../../../../src/client/tables/reader.js';
 import { RowFormat } from '../../../../src/client/tables/row-format.js';
 import { BucketRowSource } from '../../../../src/client/tables/row-sources.js';
@@ -20,7 +22,7 @@ const READER = TableReader.prototype;
 
 /** Changes the fields from which the keys of index entries are made. */
 function changeIndexedValues(change: (value: unknown) => unknown): () => void {
-  return patchHidden(TableLayout.prototype, 'toEntryKey', (_layout, [index, id, row], next) =>
+  return patchHidden(TableLayout.prototype, 'listEntries', (_layout, [index, id, row], next) =>
     next([
       index,
       id,
@@ -231,11 +233,34 @@ export const TABLE_TOUR_MUTATIONS = aimAtTours(
         () => ignoreOption(BucketHandle.prototype, 'table', 2, 'upgrade'),
       ],
     ],
+    'indexed paths': [
+      [
+        'index-takes-one-element',
+        'An index has only the first element of an array.',
+        () =>
+          patchHidden(IndexField.prototype, 'listValues', (_field, args, next) =>
+            (next(args) as unknown[]).slice(0, 1),
+          ),
+      ],
+      [
+        'array-repeats-its-row',
+        'A range yields a row once for each of its elements.',
+        () => patchHidden(RowSelection.prototype, 'has', () => false),
+      ],
+    ],
+    'merged ranges': [
+      [
+        'merge-orders-by-its-list',
+        'The rows of oneOf come in the order of its values.',
+        () => patchHidden(RowSelection.prototype, 'rank', (_selection, [key]) => String(key)),
+      ],
+      ['page-ignores-its-offset', 'A page ignores offset.', () => ignoreOption(READER, 'page', 1, 'offset')],
+    ],
     'table removals': [
       [
         'clear-ignores-its-start',
         'A clear deletes the rows before its range too.',
-        () => ignoreOption(READER, 'listIds', 0, 'from'),
+        () => ignoreOption(READER, 'listIds', 1, 'from'),
       ],
       [
         'clear-takes-an-undefined-bound',

@@ -182,7 +182,7 @@ export class IndexFollower {
     const stored = bytes && tryParseFields(bytes);
     if (bytes === undefined || stored === undefined) return undefined;
     const id = parseIndexEntry(entry);
-    return this.#layout.toEntryKey(index, id, stored) === key.toString('utf8')
+    return this.#layout.hasEntry(index, id, stored, key.toString('utf8'))
       ? { key, id, bytes, stored }
       : undefined;
   }

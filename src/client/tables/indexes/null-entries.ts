@@ -26,6 +26,7 @@ import { ignoreDenial, peekEntry } from '../lookups/peek.js';
 import type { TableParts } from '../parts.js';
 import { hasNullAt, ignoreUnindexable, NULL_PART, quoteTuple } from '../tuples.js';
 import { TableWriter } from '../writer.js';
+import { looksLikePath } from './fields.js';
 
 export interface StoredRow {
   readonly id: string;
@@ -73,12 +74,13 @@ export async function checkSparseDeclared(
   }
   if (lacking.size === 0) return;
   const names = [...lacking].map(([{ name }, id]) => `index '${name}' lacks row ${quoteTuple(id)}`);
-  const [{ name, fields }] = [...lacking.keys()] as [DeclaredIndex];
+  const [{ name, fields, paths }] = [...lacking.keys()] as [DeclaredIndex];
+  const literal = paths === undefined && fields.some(looksLikePath) ? ', paths: false' : '';
   throw new QuoinError(
     'NOT_SUPPORTED',
     `table '${layout.name}': ${names.join(', and ')}, in which an indexed field is null or missing; declare sparse: true or sparse: false`,
     {
-      remedy: `Declare ${name}: { fields: ${JSON.stringify(fields)}, sparse: true } to go on leaving such rows out, or sparse: false to add them. Before you add them, check the code that uses the index as a filter.`,
+      remedy: `Declare ${name}: { fields: ${JSON.stringify(fields)}${literal}, sparse: true } to go on leaving such rows out, or sparse: false to add them. Before you add them, check the code that uses the index as a filter.`,
     },
   );
 }
@@ -97,12 +99,14 @@ async function lacksEntry(
   const stored = tryParseFields(bytes);
   if (!hasNull(index, stored)) return false;
   try {
-    const key = layout.toEntryKey(index, id, stored);
-    if (key === undefined) return false;
-    const entry = await peekEntry(bucket, key, signal);
-    if (entry?.expiresAt === undefined) return entry === undefined;
-    const row = await peekEntry(bucket, layout.rowPrefix + id, signal);
-    return row !== undefined && (row.expiresAt === undefined || row.expiresAt > entry.expiresAt);
+    for (const { key } of layout.listEntries(index, id, stored)) {
+      const entry = await peekEntry(bucket, key, signal);
+      if (entry === undefined) return true;
+      if (entry.expiresAt === undefined) continue;
+      const row = await peekEntry(bucket, layout.rowPrefix + id, signal);
+      if (row !== undefined && (row.expiresAt === undefined || row.expiresAt > entry.expiresAt)) return true;
+    }
+    return false;
   } catch (error) {
     // The attempt to write the entry names the row.
     ignoreUnindexable(error);
@@ -136,7 +140,7 @@ export async function removeOutdatedNullEntries(
   const base = layout.toIndexPrefix(index.name);
   const isOutdated = ({ key, value }: KeyedEntry, row: { readonly value: Buffer } | undefined): boolean => {
     const stored = row && tryParseFields(row.value);
-    return !hasNull(index, stored) || layout.toEntryKey(index, parseIndexEntry(value), stored) !== key;
+    return !hasNull(index, stored) || !layout.hasEntry(index, parseIndexEntry(value), stored, key);
   };
   const toRowKey = ({ value }: KeyedEntry): string => layout.rowPrefix + parseIndexEntry(value);
   const entries = bucket.entries({ prefix: index.fields.length === 1 ? base + NULL_PART : base, signal });

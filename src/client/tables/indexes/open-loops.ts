@@ -5,9 +5,8 @@
  * Invariant: a removal is reported before its commit. So a loop has either passed the entry, and is told, or finds it among the
  * recent removals when a page that was read before the commit brings it.
  */
-import { isInRange, type KeyRange, restOfRange } from '../../../base/key-range.js';
 import type { BucketIdentity } from '../../bucket/identity.js';
-import type { TableScan } from '../index-pages.js';
+import type { RowSelection } from '../lookups/selection.js';
 
 /** At least this many characters of the latest removed keys are kept, which covers the commits in flight. */
 const RECENT_KEY_CHARACTERS = 1 << 20;
@@ -49,16 +48,18 @@ export function reportRemovedEntry(bucket: BucketIdentity, base: string, key: st
 export class IndexLoop {
   readonly #moves: StoreMoves;
   readonly #name: string;
-  readonly #scan: TableScan;
+  readonly #selection: RowSelection;
   readonly #reference = new WeakRef<IndexLoop>(this);
   /** The rows that the loop has had, and that have left their entries since. */
   readonly #movedIds = new Set<string>();
-  #passed: KeyRange | undefined;
+  /** The rows that have left an entry ahead. A merge may have read that entry already, and meet the new one first. */
+  readonly #movingIds = new Set<string>();
+  #lastKey: Buffer | undefined;
 
-  constructor(bucket: BucketIdentity, base: string, scan: TableScan) {
+  constructor(bucket: BucketIdentity, selection: RowSelection) {
     this.#moves = getMoves(bucket);
-    this.#name = `${bucket.name} ${base}`;
-    this.#scan = scan;
+    this.#name = `${bucket.name} ${selection.base}`;
+    this.#selection = selection;
     const { loops } = this.#moves;
     loops.set(this.#name, (loops.get(this.#name) ?? new Set<WeakRef<IndexLoop>>()).add(this.#reference));
   }
@@ -67,19 +68,23 @@ export class IndexLoop {
   admit<Row extends { readonly key: Buffer; readonly id: string }>(page: Row[]): Row[] {
     const last = page.at(-1);
     if (last === undefined) return page;
-    this.#passed = restOfRange(this.#scan.range, last.key, !this.#scan.isReverse);
+    this.#lastKey = last.key;
     const { recent, earlier } = this.#moves;
     if (recent.size === 0) return page;
     return page.filter(({ key, id }) => {
       if (this.#movedIds.has(id)) return false;
       const text = key.toString('utf8');
-      if (recent.has(text) || earlier.has(text)) this.#movedIds.add(id);
+      if (recent.has(text) || earlier.has(text) || this.#movingIds.has(id)) this.#movedIds.add(id);
       return true;
     });
   }
 
   noteRemoval(key: string, id: string): void {
-    if (this.#passed !== undefined && isInRange(this.#passed, Buffer.from(key))) this.#movedIds.add(id);
+    const [selection, last, removed] = [this.#selection, this.#lastKey, Buffer.from(key)];
+    if (!selection.has(removed, 'remaining')) return;
+    if (last !== undefined && !selection.precedes(selection.rank(last), selection.rank(removed)))
+      this.#movedIds.add(id);
+    else if (selection.isMerged) this.#movingIds.add(id);
   }
 
   close(): void {

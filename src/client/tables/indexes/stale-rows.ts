@@ -20,6 +20,7 @@ import { ignoreDenial, peekEntry, peekRange } from '../lookups/peek.js';
 import { parseMark } from '../marks.js';
 import type { RowFormat } from '../row-format.js';
 import { quoteTuple, toKeyScalar } from '../tuples.js';
+import { getIndexFields, type IndexField } from './fields.js';
 
 const SAMPLED_ROWS = 100;
 /** During a deploy a loop may meet many stale rows, so it asks for the marks only this often. */
@@ -39,21 +40,26 @@ export class StaleRowGuard {
   }
 
   /** Returns one of `fields` that is not stored as it is read. The fallback of `.catch` hides a value on purpose, so it is none. */
-  async findStaleField(id: string, bytes: Buffer, fields: readonly string[]): Promise<string | undefined> {
+  async findStaleField(
+    id: string,
+    bytes: Buffer,
+    fields: readonly IndexField[],
+  ): Promise<string | undefined> {
     const format = this.#format;
     const value = (await format.decode(id, bytes).catch(() => undefined)) as StoredFields | undefined;
     if (value === undefined) return undefined;
     const stored = parseStoredFields(bytes);
     for (const field of fields) {
-      const scalar = toKeyScalar(stored[field]);
-      if (scalar === toKeyScalar(value[field])) continue;
+      const summary = field.summarize(stored);
+      if (summary === field.summarize(value)) continue;
       const input = Object(await format.upgrade(bytes)) as StoredFields;
+      const kept = new Set(field.listValues(stored).map(toKeyScalar));
       const isCaught =
-        scalar !== undefined &&
-        scalar === input[field] &&
-        value[field] !== undefined &&
-        (await format.ignoresField(input, [field], value));
-      if (!isCaught) return field;
+        field.getScalar(stored) !== undefined &&
+        summary === field.summarize(input) &&
+        (field.isPath || value[field.name] !== undefined) &&
+        (await format.hasFallback(input, field, value, kept));
+      if (!isCaught) return field.name;
     }
     return undefined;
   }
@@ -79,7 +85,7 @@ export class StaleRowGuard {
   /** Rejects with NOT_SUPPORTED if the stored row is stale in one of `fields`. Resolves to false if a deploy excuses that. */
   async rejectIfStale(
     id: string,
-    fields: readonly string[],
+    fields: readonly IndexField[],
     signal: AbortSignal | undefined,
   ): Promise<boolean> {
     const [bucket, layout] = [this.#bucket, this.#layout];
@@ -100,7 +106,7 @@ export class StaleRowGuard {
   async checkFound(index: IndexDefinition, id: string, signal: AbortSignal | undefined): Promise<void> {
     const { clock } = this.#bucket;
     if (clock.monotonicMs() < this.#deployLastsUntilMs) return;
-    if ((await this.rejectIfStale(id, index.fields, signal).catch(ignoreMissingRight)) !== true)
+    if ((await this.rejectIfStale(id, getIndexFields(index), signal).catch(ignoreMissingRight)) !== true)
       this.#deployLastsUntilMs = clock.monotonicMs() + DEPLOY_RECHECK_MS;
   }
 
@@ -126,8 +132,11 @@ export class StaleRowGuard {
       const listing = peekRange(this.#bucket, { prefix: rowPrefix, pageSize: SAMPLED_ROWS });
       for (const { key, value } of (await listing.catch(ignoreDenial)) ?? []) {
         const id = key.slice(rowPrefix.length);
-        if ((await this.findStaleField(id, value, index.fields)) === undefined) continue;
-        if ((await this.rejectIfStale(id, index.fields, undefined).catch(ignoreMissingRight)) !== true) break;
+        if ((await this.findStaleField(id, value, getIndexFields(index))) === undefined) continue;
+        if (
+          (await this.rejectIfStale(id, getIndexFields(index), undefined).catch(ignoreMissingRight)) !== true
+        )
+          break;
       }
       this.#samples.set(index, 'passed');
     } catch (error) {

@@ -98,8 +98,11 @@ export class BoundTypeChecker {
     const { field, value } = bound;
     const stored = decodeField(base, bound, met.keyBytes);
     const input = (await this.#format.upgrade(row.value).catch(() => undefined)) as StoredFields | undefined;
-    const readAs = async (part: unknown) =>
-      (await this.#format.tryParse({ ...input, [field]: part }))?.[field];
+    const indexed = this.#layout.getField(field);
+    const readAs = async (part: unknown) => {
+      const output = await this.#format.tryParse(indexed.withValue(input, part));
+      return output && (indexed.isPath ? indexed.listValues(output)[0] : output[field]);
+    };
     const read = await readAs(stored);
     // A key that the schema rejects or converts sorts as it is stored, whatever the schema would keep.
     const isCurrent = toKeyScalar(read) === stored;

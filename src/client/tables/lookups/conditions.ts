@@ -32,6 +32,12 @@ export interface NullCondition {
   readonly [CONDITION]: 'isNull';
 }
 
+/** What `oneOf` returns. */
+export interface OneOfCondition<Value> {
+  readonly [CONDITION]: 'oneOf';
+  readonly values: readonly Value[];
+}
+
 /** Selects the rows whose field lies within bounds, as in `where: { at: range({ lt: date }) }`. Null lies within no bounds. */
 export function range<Value extends KeyPart = string>(bounds: RangeBounds<Value>): RangeCondition<Value> {
   if (!hasFields(bounds) || CONDITION in bounds)
@@ -44,12 +50,31 @@ export function isNull(): NullCondition {
   return { [CONDITION]: 'isNull' };
 }
 
+/**
+ * Selects the rows whose field has one of up to 1,000 values, as in `where: { authorId: oneOf(followed) }`. They come in the order
+ * of the fields after it. An empty list selects no row.
+ */
+export function oneOf<const Value extends KeyPart>(values: Iterable<Value> & object): OneOfCondition<Value> {
+  const isList = typeof values === 'object' && typeof values?.[Symbol.iterator] === 'function';
+  const list = isList ? [...values] : undefined;
+  if (list === undefined || list.some((value) => getKind(value) !== undefined))
+    throw new QuoinError(
+      'WRONG_ARGUMENTS',
+      'oneOf takes an array or a set of text, numbers, booleans or dates',
+    );
+  return { [CONDITION]: 'oneOf', values: list };
+}
+
 function getKind(value: unknown): unknown {
   return typeof value === 'object' && value !== null ? Reflect.get(value, CONDITION) : undefined;
 }
 
 export function isRangeCondition(value: unknown): value is RangeCondition<KeyPart> {
   return getKind(value) === 'range';
+}
+
+export function isOneOfCondition(value: unknown): value is OneOfCondition<KeyPart> {
+  return getKind(value) === 'oneOf';
 }
 
 export function isNullCondition(value: unknown): value is NullCondition {

@@ -51,9 +51,9 @@ export class MissResolver {
   /** Takes a valid row as a sample. Writers offer theirs, which saves a read, and covers rows that are not yet committed. */
   offer(row: StoredFields, bytes: Buffer): void {
     for (const field of this.#layout.indexedFields) {
-      const known = this.#samples.get(field)?.length ?? Number.POSITIVE_INFINITY;
-      if (known > Math.max(SMALL_SAMPLE_BYTES, bytes.length) && toKeyScalar(row[field]) !== undefined)
-        this.#samples.set(field, bytes);
+      const known = this.#samples.get(field.name)?.length ?? Number.POSITIVE_INFINITY;
+      if (known > Math.max(SMALL_SAMPLE_BYTES, bytes.length) && field.getScalar(row) !== undefined)
+        this.#samples.set(field.name, bytes);
     }
   }
 
@@ -84,7 +84,7 @@ export class MissResolver {
       const { field } = bound;
       const sample = this.#samples.get(field) ?? this.#samples.get(this.#layout.key[0]!);
       if (sample === undefined) continue;
-      const stored = toKeyScalar(parseStoredFields(sample)[field]);
+      const stored = this.#layout.getField(field).getScalar(parseStoredFields(sample));
       const value = await this.#convertBound(sample, stored, bound);
       if (value !== undefined) converted.set(field, value);
       const tried = { ...bound, value: value ?? bound.value };
@@ -112,22 +112,23 @@ export class MissResolver {
   }
 
   /** Returns undefined if the schema keeps the value or rejects it. */
-  async #convert(sample: Buffer, field: string, value: KeyPart): Promise<KeyPart | undefined> {
-    const toInput = (part: KeyPart): StoredFields => ({ ...parseStoredFields(sample), [field]: part });
+  async #convert(sample: Buffer, name: string, value: KeyPart): Promise<KeyPart | undefined> {
+    const field = this.#layout.getField(name);
+    const toInput = (part: KeyPart): StoredFields => field.withValue(parseStoredFields(sample), part);
     const output = await this.#format.tryParse(toInput(value));
-    const read = toKeyScalar(output?.[field]);
+    const read = field.getScalar(output);
+    // A schema that adds elements of its own does not show which one stands for the value.
+    if (output !== undefined && field.listValues(output).length > 1) return undefined;
     if (output === undefined || typeof read !== typeof value || read === value || Number.isNaN(read))
       return undefined;
-    if (await this.#format.ignoresField(toInput(value), [field], output)) return undefined;
-    if (read !== parseStoredFields(sample)[field]) return read;
+    if (await this.#format.hasFallback(toInput(value), field, output)) return undefined;
+    if (read !== field.getScalar(parseStoredFields(sample))) return read;
     // Either the sample is the wanted row, or the schema computes this field from the sample's others.
     const varied = await Promise.all(
       listVariants(value).map((other) => this.#format.tryParse(toInput(other))),
     );
     const accepted = varied.filter((row) => row !== undefined);
-    return accepted.length > 0 && accepted.every((row) => toKeyScalar(row[field]) === read)
-      ? undefined
-      : read;
+    return accepted.length > 0 && accepted.every((row) => field.getScalar(row) === read) ? undefined : read;
   }
 
   /** Concurrent misses share a search. One that has begun earlier may have found the table still empty, so it does not count. */

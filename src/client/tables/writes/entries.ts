@@ -12,8 +12,8 @@ import type { StructureBucket } from '../../transactions/structures.js';
 import type { TransactionEntry } from '../../transactions/types.js';
 import { reportRemovedEntry } from '../indexes/open-loops.js';
 import {
+  hasNull,
   type ListedIndex,
-  mustBeUnique,
   parseStoredFields,
   type StoredFields,
   type TableLayout,
@@ -49,12 +49,9 @@ export class EntryWriter {
 
   /** Adds rows to an index that is being built. */
   async fillIndex(index: ListedIndex, rows: ReadonlyMap<string, TransactionEntry>): Promise<void> {
-    const entries = [...rows].flatMap(([id, row]) => {
-      const stored = tryParseFields(row.value);
-      this.#layout.checkNoPaths(stored);
-      const key = this.#layout.toEntryKey(index, id, stored);
-      return key === undefined ? [] : { id, row, key, isUnique: mustBeUnique(index, stored) };
-    });
+    const entries = [...rows].flatMap(([id, row]) =>
+      this.#layout.listEntries(index, id, tryParseFields(row.value)).map((entry) => ({ ...entry, id, row })),
+    );
     // The checks must follow each other, so their keys are fetched together first.
     await Promise.all(entries.filter(({ isUnique }) => isUnique).map(({ key }) => this.#buffer.read(key)));
     await this.#stage.run(async () => {
@@ -67,7 +64,12 @@ export class EntryWriter {
 
   /** The checks of several rows must follow each other, so their keys are fetched together first. */
   async fetchEntries(indexes: readonly ListedIndex[], id: string, row: StoredFields): Promise<void> {
-    await Promise.all(indexes.map((index) => this.findOwnEntry({ ...index, isReady: false }, id, row)));
+    await Promise.all(indexes.map((index) => this.listOwnKeys({ ...index, isReady: false }, id, row)));
+  }
+
+  fetchUniqueEntries(indexes: readonly ListedIndex[], id: string, row: StoredFields): Promise<void> {
+    const unique = indexes.filter((index) => index.isUnique && !hasNull(index, row));
+    return this.fetchEntries(unique, id, row);
   }
 
   /** Without `stored`, it deletes the row. */
@@ -81,17 +83,17 @@ export class EntryWriter {
     const layout = this.#layout;
     invariant(this.#buffer.hasRead(Buffer.from(layout.catalogKey)), 'the commit of a row checks the catalog');
     invariant(stored === undefined || layout.toId(stored) === id, 'a row is stored under its primary key');
-    layout.checkNoPaths(stored);
     const before = old && tryParseFields(old.value);
     const changes = await Promise.all(
       indexes.map(async (index) => {
-        const added = layout.toEntryKey(index, id, stored);
-        const removed = await this.findOwnEntry(index, id, before);
-        if (index.isReady && removed === added) return { added: ttlMs === 'keep' ? undefined : added };
-        if (added !== undefined && mustBeUnique(index, stored)) await this.#requireFree(index, added, id);
-        if (removed !== undefined)
-          reportRemovedEntry(this.#bucket, layout.toIndexPrefix(index.name), removed, id);
-        return { removed, added };
+        const entries = layout.listEntries(index, id, stored);
+        const removed = new Set(await this.listOwnKeys(index, id, before));
+        const added = entries.filter(({ key }) => !(removed.delete(key) && index.isReady));
+        const unique = added.filter(({ isUnique }) => isUnique);
+        if (unique.length > 0) await Promise.all(unique.map(({ key }) => this.#requireFree(index, key, id)));
+        for (const key of removed)
+          reportRemovedEntry(this.#bucket, layout.toIndexPrefix(index.name), key, id);
+        return { removed, added: ttlMs === 'keep' ? added : entries };
       }),
     );
     // A row that this run has set has no expiry yet if it takes the bucket's TTL.
@@ -102,8 +104,8 @@ export class EntryWriter {
       'an entry expires only if its row does',
     );
     for (const { removed, added } of changes) {
-      if (removed !== undefined) this.#stage.write(removed, undefined);
-      if (added !== undefined) this.#setEntry(added, id, entryTtlMs);
+      for (const key of removed) this.#stage.write(key, undefined);
+      for (const { key } of added) this.#setEntry(key, id, entryTtlMs);
     }
     const bytes = stored && toRowBytes(stored);
     if (stored !== undefined) this.#misses.offer(stored, bytes!);
@@ -111,19 +113,19 @@ export class EntryWriter {
   }
 
   /** While an index is built, a row may have no entry, or be a duplicate whose entry belongs to another row. */
-  async findOwnEntry(
-    index: ListedIndex,
-    id: string,
-    row: StoredFields | undefined,
-  ): Promise<string | undefined> {
+  async listOwnKeys(index: ListedIndex, id: string, row: StoredFields | undefined): Promise<string[]> {
     try {
-      const key = this.#layout.toEntryKey(index, id, row);
       // A client of 0.9 can store a row with null whose other values fit into no key.
-      if (key === undefined || Buffer.byteLength(key) > LIMITS.maxKeyBytes) return undefined;
-      if (index.isReady) return key;
-      return (await this.#stage.readOwner(key)) === id ? key : undefined;
+      const keys = this.#layout
+        .listEntries(index, id, row)
+        .map(({ key }) => key)
+        .filter((key) => Buffer.byteLength(key) <= LIMITS.maxKeyBytes);
+      if (index.isReady) return keys;
+      const owners = await Promise.all(keys.map((key) => this.#stage.readOwner(key)));
+      return keys.filter((_, at) => owners[at] === id);
     } catch (error) {
-      return ignoreUnindexable(error);
+      ignoreUnindexable(error);
+      return [];
     }
   }
 
@@ -137,9 +139,7 @@ export class EntryWriter {
     const owner = await this.#stage.readOwner(key);
     if (owner === undefined || owner === id) return undefined;
     const row = await this.#stage.readRow(owner);
-    return this.#layout.toEntryKey(index, owner, row && parseStoredFields(row.value)) === key
-      ? owner
-      : undefined;
+    return this.#layout.hasEntry(index, owner, row && parseStoredFields(row.value), key) ? owner : undefined;
   }
 
   async #requireFree(index: ListedIndex, key: string, id: string): Promise<void> {

@@ -2,6 +2,7 @@
 import { InvalidValueError } from '../../json/invalid-value-error.js';
 import { findDifferingPath } from '../../json/values.js';
 import type { TransactionEntry } from '../../transactions/types.js';
+import { getIndexFields } from '../indexes/fields.js';
 import { type ListedIndex, parseStoredFields, type TableLayout } from '../layout.js';
 import type { EncodedRow, RowFormat } from '../row-format.js';
 import { encodeRepairedRow } from '../row-repair.js';
@@ -32,7 +33,7 @@ export class RowRewriter {
     const catalog = await this.#stage.readCatalog();
     const { indexes, version } = catalog;
     const keepsNestedFields = isRepair || version !== this.#layout.version;
-    const indexedFields = indexes.flatMap(({ fields }) => fields);
+    const indexedFields = indexes.flatMap(getIndexFields);
     const encodings = await Promise.all(
       [...rows].map(async ([id, old]) => {
         try {
@@ -82,8 +83,8 @@ export class RowRewriter {
       const unbuilt = { ...index, isReady: false };
       const isMissing =
         index.isReady &&
-        (await this.#entries.findOwnEntry(index, id, before)) !==
-          (await this.#entries.findOwnEntry(unbuilt, id, before));
+        (await this.#entries.listOwnKeys(index, id, before)).length !==
+          (await this.#entries.listOwnKeys(unbuilt, id, before)).length;
       checked.push(isMissing ? unbuilt : index);
       isChanged ||= isMissing;
     }
