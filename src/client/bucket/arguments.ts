@@ -27,7 +27,8 @@ const OPTION_NAMES: Record<
   | keyof (ReadOptions & WriteOptions & EntriesOptions & WatchOptions & TransactionSetOptions)
   | 'dryRun'
   | 'where'
-  | 'filter',
+  | 'filter'
+  | 'offset',
   true
 > = {
   r: true,

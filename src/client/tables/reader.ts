@@ -324,8 +324,8 @@ export class TableReader {
     }
     if (!isEmpty || options === undefined) return;
     const converted = await this.#parts.misses.resolve(lookup);
-    if (converted !== undefined)
-      yield* this.#listChecked(query, selection.open(options, converted), undefined);
+    const other = converted && selection.open(options, converted);
+    if (other !== undefined) yield* this.#listChecked(query, other, undefined);
   }
 
   #listPages({ index, purpose }: RowQuery, range: RowRange): AsyncIterable<FoundRow[]> {

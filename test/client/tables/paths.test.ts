@@ -214,7 +214,7 @@ test('the types know the paths of a row and their values', () => {
   expectTypeOf<'children[].children[].name'>().not.toExtend<FieldPathName<Tree>>();
   const people = declare();
   expectTypeOf(people.index('byEmail').get).parameter(0).toEqualTypeOf<string | readonly [string]>();
-  const _rejected = () => [
+  const callWrongly = () => [
     // @ts-expect-error: the list form takes no path.
     bucket.table('people', Person, { key, indexes: { by: ['address.city'] } }),
     // @ts-expect-error: an array needs its brackets.
@@ -232,4 +232,5 @@ test('the types know the paths of a row and their values', () => {
     // @ts-expect-error: clear of an index needs a range.
     people.index('byCity').clear(),
   ];
+  expectTypeOf(callWrongly).toBeFunction();
 });

@@ -30,7 +30,11 @@ type Paths<Row, Depth extends readonly unknown[], IsInArray> = Depth['length'] e
 /** The top-level names and the paths of up to four names, such as `address.city` or `tags[]`, that lead to what an index can hold. */
 export type FieldPathName<Row> = Paths<Row, [], false>;
 
-type OwnField<Parent, Name> = Name extends keyof Parent ? Parent[Name] : undefined;
+type OwnField<Parent, Name> = Parent extends object
+  ? Name extends keyof Parent
+    ? Parent[Name]
+    : undefined
+  : undefined;
 
 type ArrayElement<List> = List extends readonly (infer Element)[] ? Element : undefined;
 
@@ -39,15 +43,16 @@ type Step<Parent, Name> = Name extends `${infer List}[]`
   ? ArrayElement<OwnField<Parent, List>> | undefined
   : OwnField<Parent, Name>;
 
-type PathType<Parent, Path> = Parent extends object
-  ? Path extends `${infer Name}.${infer Rest}`
-    ? PathType<Step<Parent, Name>, Rest>
-    : Step<Parent, Path>
-  : undefined;
+type PathType<Parent, Path> = Path extends `${infer Name}.${infer Rest}`
+  ? Step<Parent, Name> extends infer Child
+    ? PathType<Child, Rest>
+    : never
+  : Step<Parent, Path> extends infer Value
+    ? Value
+    : never;
 
+type Lookup<Row, Name> = Name extends keyof Row ? Row[Name] : PathType<Row, Name>;
+
+// Without `infer`, the compiler expands the lookup without end when it compares tables of a generic row.
 /** The type of the values that a field of a key or an index has in `Row`. */
-export type FieldType<Row, Name> = Name extends `${string}${'.' | '[]'}${string}`
-  ? Name extends keyof Row
-    ? Row[Name]
-    : PathType<Row, Name>
-  : Row[Name & keyof Row];
+export type FieldType<Row, Name> = Lookup<Row, Name> extends infer Value ? Value : never;

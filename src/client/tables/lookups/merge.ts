@@ -49,11 +49,8 @@ export async function* mergeRanges<Row extends Keyed>(
     const haveRows = await Promise.all(cursors.map(readNextPage));
     for (const [at, cursor] of cursors.entries()) if (haveRows[at] === true) enqueue(cursor);
     const rows: Row[] = [];
-    let lastRank: string | undefined;
     for (let cursor = queue.pop(); cursor !== undefined; cursor = queue.pop()) {
-      // Two values of a list lead to the same keys if the schema converts them alike.
-      if (cursor.rank !== lastRank) rows.push(cursor.page[cursor.at]!);
-      lastRank = cursor.rank;
+      rows.push(cursor.page[cursor.at]!);
       if (++cursor.at === cursor.page.length) {
         yield rows.splice(0);
         if (!(await readNextPage(cursor))) continue;

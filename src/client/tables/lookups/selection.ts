@@ -60,7 +60,7 @@ export class RowSelection {
   readonly #fields: readonly string[];
   readonly #rangeCount: number;
   /** Those that were read with converted values are among them. */
-  readonly #opened: RowRange[] = [];
+  readonly #opened = new Map<string, RowRange>();
   #byHead: Map<string, RowRange> | undefined;
 
   /** Throws WRONG_ARGUMENTS or KEY_TOO_LARGE. */
@@ -71,21 +71,27 @@ export class RowSelection {
     this.isMerged = lists !== undefined;
     this.#fields = fields;
     this.#rangeCount = expanded.length;
-    const ranges = expanded.map((one) => ({ range: this.open(one), options: one }));
+    const ranges = expanded.flatMap((one) => {
+      const range = this.open(one);
+      return range === undefined ? [] : { range, options: one };
+    });
     this.first = ranges[0]!.range;
     this.ranges = lists?.isEmpty === true ? [] : ranges;
   }
 
-  /** Parses one of the ranges, and counts its keys as selected from then on. */
-  open(options: UncheckedRowRange, converted?: ConvertedValues): RowRange {
+  /** Parses one of the ranges, and counts its keys as selected from then on. Returns undefined if another value has led to it. */
+  open(options: UncheckedRowRange, converted?: ConvertedValues): RowRange | undefined {
     let range = parseRowRange(this.base, this.#fields, options, converted, this.isMerged);
+    const { from, to } = range.whole;
+    const name = this.isMerged ? `${from.toString('latin1')} ${to?.toString('latin1')}` : range.scan.prefix;
+    if (this.isMerged && this.#opened.has(name)) return undefined;
     if (this.#rangeCount > 1) {
       // Most ranges give few rows to a page, so each begins with little more than its share.
       const max = Math.min(Math.ceil(MERGED_ROWS / this.#rangeCount), range.scan.limit, INDEX_BATCH_ROWS);
       const first = Math.min(Math.ceil(range.scan.limit / this.#rangeCount) + 1, max);
       range = { ...range, scan: { ...range.scan, pageRows: { first, max } } };
     }
-    this.#opened.push(range);
+    this.#opened.set(name, range);
     this.#byHead = undefined;
     return range;
   }
@@ -104,7 +110,7 @@ export class RowSelection {
   /** With `scope: 'whole'`, the keys of earlier pages count too. */
   has(key: Buffer, scope: 'whole' | 'remaining'): boolean {
     this.#byHead ??= new Map(
-      this.#opened.map((range) => [this.#split(Buffer.from(range.scan.prefix))[0], range]),
+      this.#opened.values().map((range) => [this.#split(Buffer.from(range.scan.prefix))[0], range]),
     );
     const [head, rest] = this.#split(key);
     const range = this.#byHead.get(head);
