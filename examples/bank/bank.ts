@@ -1,9 +1,10 @@
-/** Accounts with a unique e-mail address, and transfers that queue a notice for the payee. */
+/** Accounts with a unique e-mail address, transfers that queue a notice for the payee, and a statement of them. */
 import { randomUUID } from 'node:crypto';
-import type { Store } from 'quoin';
+import { oneOf, type Store } from 'quoin';
 import { z } from 'zod';
 
 const Account = z.object({ id: z.string(), email: z.email().toLowerCase(), cents: z.int().nonnegative() });
+const Transfer = z.object({ id: z.string(), at: z.int(), accountIds: z.array(z.string()), cents: z.int() });
 const Notice = z.object({ email: z.email(), cents: z.int().positive() });
 
 export async function openBank(store: Store) {
@@ -12,8 +13,14 @@ export async function openBank(store: Store) {
     key: ['id'],
     unique: { byEmail: ['email'] },
   });
+  // The index has a transfer under both of its accounts: the payer's and the payee's.
+  const transfers = bucket.table('transfers', Transfer, {
+    key: ['id'],
+    indexes: { byAccount: { fields: ['accountIds[]', 'at'] } },
+  });
   const notices = bucket.queue('notices', Notice);
   await accounts.prepare();
+  await transfers.prepare();
 
   return {
     async openAccount(email: string, cents: number) {
@@ -30,8 +37,15 @@ export async function openBank(store: Store) {
         const payer = await tx.table(accounts).update(from, (row) => ({ ...row, cents: row.cents - cents }));
         const payee = await tx.table(accounts).update(to, (row) => ({ ...row, cents: row.cents + cents }));
         if (payer === undefined || payee === undefined) throw new Error('no such account');
+        await tx.table(transfers).insert({ id: randomUUID(), at: Date.now(), accountIds: [from, to], cents });
         await tx.queue(notices).add({ email: payee.email, cents });
       }),
+
+    /** The latest transfers of some accounts. One between two of them comes once. `after` is the `next` of the page before. */
+    readStatement: (accountIds: string[], after?: string) =>
+      transfers
+        .index('byAccount')
+        .page({ where: { 'accountIds[]': oneOf(accountIds) }, reverse: true, limit: 10, after }),
 
     /** Each notice reaches its inbox once, even if a worker dies. */
     deliverNotices: () =>

@@ -27,6 +27,18 @@ test('concurrent transfers never overdraw an account, and each sends one notice'
   assert.equal(await bank.countNotices(bob.email), 10);
 });
 
+test('a statement of two accounts has each of their transfers once', async () => {
+  const [ada, bob, eve] = await Promise.all(
+    ['ada', 'bob', 'eve'].map((name) => bank.openAccount(`${name}@example.com`, 100)),
+  );
+  for (let cents = 1; cents <= 12; cents++)
+    await bank.transfer(ada.id, cents % 2 === 0 ? bob.id : eve.id, cents);
+  const first = await bank.readStatement([ada.id, bob.id]);
+  const last = await bank.readStatement([ada.id, bob.id], first.next);
+  assert.deepEqual([first.rows.length, last.rows.length, last.next], [10, 2, undefined]);
+  assert.equal((await bank.readStatement([eve.id])).rows.length, 6);
+});
+
 test('a look-up succeeds while the address changes', async () => {
   const { id } = await bank.openAccount('0@example.com', 0);
   for (let round = 0; round < 20; round++) {
