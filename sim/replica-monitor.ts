@@ -1,13 +1,16 @@
 /**
- * Knows the replicas of all data groups, and finds those whose copy has changed in a step.
+ * Knows the replicas of all data groups, and finds those whose copy has changed in a step. It checks the invariants of
+ * each replica that has run, also in the map's group.
  *
  * The replicas of a dead process stand for its disk until the next process has recovered them. So what a crash loses is noticed at
  * the restart.
  *
  * Invariant: it schedules no event and draws no random number, so it does not change a run.
  */
+import { asError } from '../src/base/errors.js';
 import { DataReplica } from '../src/replication/log/replica/data-replica.js';
 import { Replica } from '../src/replication/log/replica/replica.js';
+import { SimulationViolation } from './checkers/violation.js';
 import type { ClusterNode } from './cluster-node.js';
 import type { AnyReplica } from './observe.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
@@ -80,7 +83,7 @@ export class ReplicaMonitor {
   observe(): () => void {
     const active = this.#active;
     const noteActive = (replica: AnyReplica): void => {
-      if (replica.group !== 0 && !active.includes(replica)) active.push(replica);
+      if (!active.includes(replica)) active.push(replica);
     };
     return undoAll([
       patchMethod(
@@ -107,10 +110,28 @@ export class ReplicaMonitor {
     return [...this.#monitored.values()];
   }
 
+  /** Called after each step, before `takeChanges`. A process that has ended in the step may have been in the middle of a change. */
+  checkInvariants(): void {
+    for (const replica of this.#active) {
+      const { host, failed, logNumber } = replica;
+      if (failed) continue;
+      try {
+        replica.checkInvariants();
+      } catch (error) {
+        if (this.#nodes.find(({ id }) => id === host.self)?.state === 'down') continue;
+        throw new SimulationViolation(
+          'invariants',
+          `${host.self}, log ${logNumber}: ${asError(error).message}`,
+        );
+      }
+    }
+  }
+
   /** Called after each step. */
   takeChanges(): CopyChange[] {
     const changes: CopyChange[] = [];
     for (let replica = this.#active.shift(); replica !== undefined; replica = this.#active.shift()) {
+      if (replica.group === 0) continue;
       const known = this.#monitored.get(replica);
       const monitored = known ?? this.#add(replica);
       if (monitored === undefined) continue;

@@ -56,6 +56,7 @@ import { EVENTUAL_MUTATIONS } from './eventual.js';
 import { EXCUSE_MUTATIONS } from './excuses.js';
 import { IDLE, withoutSlowFaults } from './focus.js';
 import { FULL_DISK_MUTATIONS } from './full-disk.js';
+import { INVARIANT_MUTATIONS } from './invariants.js';
 import { migratePastLaggingReplica } from './lagging-import.js';
 import { CHUNK_MUTATIONS } from './large-strings.js';
 import { LEVEL_MUTATIONS } from './levels.js';
@@ -725,6 +726,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
 
 export const MUTATIONS: readonly Mutation[] = [
   ...RAFT_MUTATIONS,
+  ...INVARIANT_MUTATIONS,
   ...PAIR_READ_MUTATIONS,
   ...SYNC_MUTATIONS,
   ...STOP_MUTATIONS,

@@ -23,6 +23,7 @@ export class CopyCheckers {
   readonly #setAside: SetAsideCopies;
   readonly #isEnabled: boolean;
   readonly #hasFixedMembers: boolean;
+  readonly #checksInvariants: boolean;
 
   constructor(cluster: SimulatedCluster, swarm: Swarm, soughtChecker: string | undefined) {
     this.#monitor = cluster.monitor;
@@ -35,6 +36,7 @@ export class CopyCheckers {
       soughtChecker === undefined || ['recoverable writes', 'whole copies'].includes(soughtChecker);
     // Changes of replicas reassign slots without their logs.
     this.#isEnabled = isWanted && swarm.replicaChangesEveryMs === 0;
+    this.#checksInvariants = soughtChecker === undefined || soughtChecker === 'invariants';
     this.#hasFixedMembers = swarm.exchangeEveryMs + swarm.replaceNodesEveryMs === 0;
   }
 
@@ -75,6 +77,7 @@ export class CopyCheckers {
 
   /** Called after each step. Returns the changes of that step. */
   tick(): readonly CopyChange[] {
+    if (this.#checksInvariants) this.#monitor.checkInvariants();
     this.#losses.update();
     const changes = this.#monitor.takeChanges();
     if (!this.#isEnabled) return changes;

@@ -43,6 +43,8 @@ export interface GroupStateMachine
    * are kept until it is known whether they are equal. Returns the fingerprints of the kept records.
    */
   replaceState(metadata: Buffer): Fingerprints;
+  /** Throws if an invariant is broken now, or was since the last call. The simulator calls it after each step. */
+  checkInvariants(appliedIndex: number): void;
   /** Removes all keys of the group's slots, its buckets and sessions. */
   reset(): void;
   /** Stops using the node's engines: another replica of this group may use its slots there from now on. */

@@ -116,6 +116,8 @@ export function createStateMachine(options: StateMachineOptions): GroupStateMach
   return new StateMachine(options);
 }
 
+const ENTRIES_PER_SESSION_CHECK = 8;
+
 const REPLY_FORGOTTEN = ErrorReply.of(
   'OUTCOME_UNKNOWN',
   'this command was carried out before, and its reply is no longer kept',
@@ -191,6 +193,8 @@ class StateMachine implements GroupStateMachine {
   readonly #listMapBuckets: () => Iterable<BucketDescription>;
   readonly #versions = new LogVersions();
   #readSeed = 0;
+  /** What `checkInvariants` has last seen of this state. */
+  #checked: (LastChange & { readonly index: number; readonly level: number }) | undefined;
 
   constructor(options: StateMachineOptions) {
     const { group, logNumber = group, histories } = options;
@@ -744,6 +748,26 @@ class StateMachine implements GroupStateMachine {
     return readSnapshotRecords({ keyspace, fromKeyHash, maxBytes, isReadable });
   }
 
+  checkInvariants(appliedIndex: number): void {
+    const { version, logTimeMs: timeMs } = this.#runner;
+    const { level } = this;
+    const before = this.#checked;
+    invariant(this.#index <= appliedIndex, 'the state reflects only applied entries');
+    invariant(level <= this.#nodeLevel.inUse, 'the node has reached the level of its state');
+    for (const slot of this.#missing.slots) invariant(this.#held.has(slot), 'only a held slot is missing');
+    if (before?.index === this.#index) {
+      const isSame = version === before.version && timeMs === before.timeMs && level === before.level;
+      invariant(isSame, 'only entries change the version, the time and the level');
+      return;
+    }
+    this.#checked = { index: this.#index, version, timeMs, level };
+    // A wrong count stays wrong, so the walk over all sessions need not follow each entry.
+    if (this.#index % ENTRIES_PER_SESSION_CHECK === 0) this.#sessions.checkInvariants();
+    if (before === undefined) return;
+    invariant(version >= before.version, 'versions grow');
+    invariant(timeMs >= before.timeMs && level >= before.level, 'log time and level never go back');
+  }
+
   // Snapshots
 
   encodeMetadata(isCheckpoint = false): Buffer {
@@ -758,6 +782,7 @@ class StateMachine implements GroupStateMachine {
 
   /** `isOwn` is true if this replica encoded the metadata itself, as for a checkpoint. */
   #restore(bytes: Buffer, isOwn: boolean): void {
+    this.#checked = undefined;
     restoreStateMetadata(this.#metadataParts(), bytes, {
       isOwn,
       reachLevel: (level) => this.#reachLevel(level, isOwn ? 'the checkpoint' : 'a snapshot'),
@@ -852,6 +877,7 @@ class StateMachine implements GroupStateMachine {
       new Set(this.#buckets.ids()),
     );
     this.#isRecovered = false;
+    this.#checked = undefined;
     this.#held.resetStates();
     this.#late.end();
     for (const { slot } of this.slotTable.leaving())

@@ -311,6 +311,17 @@ export class SessionTable {
     this.#snapshotOutcome.clear();
   }
 
+  /** The memory that is counted decides which commands are admitted, so it must be a function of the table. */
+  checkInvariants(): void {
+    let sizeBytes = 0;
+    const count = (_sequence: number, _slot: number, outcome: RememberedOutcome): void => {
+      sizeBytes += ENTRY_BYTES + (outcome === APPLIED ? 0 : estimateReplyBytes(outcome));
+    };
+    for (const session of this.#sessions.values()) session.forEach(count);
+    invariant(sizeBytes === this.#account.rememberedBytes, 'each remembered reply is counted once');
+    invariant(this.#sessions.size <= this.#maxSessions, 'the number of sessions is bounded');
+  }
+
   #inOrder(): Session[] {
     return [...this.#sessions.values()].sort((left, right) => (left.key < right.key ? -1 : 1));
   }

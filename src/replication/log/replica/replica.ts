@@ -10,6 +10,8 @@
  * - when leadership or term changes, or proposals have been displaced from the log, every request in flight is rejected
  *   (`refuse`). The route retries it with the same session and sequence number, and the session table ensures that it happens
  *   once.
+ *
+ * The simulator calls `checkInvariants` after each step.
  */
 
 import { ByteReader } from '../../../base/encoding/bytes.js';
@@ -952,6 +954,19 @@ export abstract class Replica<Read>
       this.refusePending();
       this.host.onFatal(this.logNumber, error);
     }
+  }
+
+  /** Throws if an invariant is broken now, or was since the last call. It must be called between two loop iterations. */
+  checkInvariants(): void {
+    const isSameState = this.state.checkInvariants();
+    this.#reads.checkInvariants(this.appliedIndex, isSameState && this.state.rules.mayApply);
+    if (this.core.hasEffects()) return;
+    const { role, commitIndex } = this.core.status();
+    invariant(this.#leading === (role === 'leader'), 'a replica notices each change of its role');
+    invariant(
+      !this.state.rules.mayApply || this.appliedIndex <= commitIndex,
+      'only committed entries are applied',
+    );
   }
 
   /** Returns the term of an entry in the local log, or 0 if it is unknown. */

@@ -4,6 +4,7 @@
  *
  * Invariant: a read that arrives confirmed does not overtake a waiting read of the same node, which may be of the same pipeline.
  */
+import { invariant } from '../../../../base/errors.js';
 import type { Clock } from '../../../../env/env.js';
 import type { NodeId } from '../../../../protocol/log-core.js';
 
@@ -50,6 +51,8 @@ export class PendingReads<Read> {
   readonly #ready: ReadyReads<Read>[] = [];
   /** The id of the last reads from each node that needed one. */
   readonly #lastIds = new Map<NodeId, number>();
+  /** The last entry that may be applied before each batch that `checkInvariants` has seen. */
+  readonly #dueIndexes = new WeakMap<ReadyReads<Read>, number>();
   #nextId = 1;
 
   constructor(clock: Clock, server: ReadServer<Read>) {
@@ -101,6 +104,15 @@ export class PendingReads<Read> {
       return;
     }
     for (const batch of [waiting, ...behind]) this.#refuse(batch);
+  }
+
+  /** Part of `Replica.checkInvariants`. `isContinuous`: only entries have moved the applied index since the last call. */
+  checkInvariants(appliedIndex: number, isContinuous: boolean): void {
+    for (const batch of this.#ready) {
+      const dueIndex = isContinuous ? this.#dueIndexes.get(batch) : undefined;
+      if (dueIndex === undefined) this.#dueIndexes.set(batch, Math.max(batch.index, appliedIndex));
+      else invariant(appliedIndex <= dueIndex, 'a read that is ready is answered before the next entry');
+    }
   }
 
   /** Rejects the reads that wait for a later entry than this one. */

@@ -69,6 +69,7 @@ export class ReplicaState {
   #unrecorded: 'yes' | 'being-recorded' | 'no';
   /** The entry as of which the last snapshot replaced the state. */
   #snapshotIndex: number;
+  #checked: { readonly condition: ReplicaCondition; readonly appliedIndex: number } | undefined;
 
   constructor(replica: StatefulReplica, start: ReplicaStart) {
     this.#replica = replica;
@@ -325,6 +326,30 @@ export class ReplicaState {
       snapshotIndex: pending?.baseIndex ?? this.#snapshotIndex,
       spool: this.spool,
     };
+  }
+
+  /** Part of `Replica.checkInvariants`. Returns whether there was no transition since the last call. */
+  checkInvariants(): boolean {
+    const { appliedIndex, checkpointIndex } = this;
+    const { groupLog, policy } = this.#replica;
+    const { mayApply, snapshot, checkpoint } = this.#rules;
+    const before = this.#checked;
+    this.#checked = { condition: this.#current, appliedIndex };
+    if (mayApply) {
+      invariant(groupLog.firstIndex() - 1 <= checkpointIndex, 'the log continues from the checkpoint');
+      invariant(checkpointIndex <= appliedIndex, 'a checkpoint reflects only applied entries');
+      invariant(appliedIndex <= groupLog.lastIndex(), 'the log reaches the last applied entry');
+      invariant((this.committed.next?.index ?? 0) <= appliedIndex + 1, 'no committed entry is left out');
+    }
+    if (before?.condition !== this.#current) return false;
+    invariant(appliedIndex >= before.appliedIndex, 'no entry is applied twice');
+    // A suspended state applies the rest of its log before it is set aside (`../../set-aside/last-copy.ts`).
+    const mayApplyLog = policy.revocable !== undefined && snapshot === 'fetching' && checkpoint === 'whole';
+    invariant(
+      mayApply || mayApplyLog || appliedIndex === before.appliedIndex,
+      'only a whole state applies entries',
+    );
+    return true;
   }
 
   /** Called when a checkpoint with this note is durable. Returns whether the log continues from it. */
