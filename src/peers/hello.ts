@@ -90,6 +90,8 @@ export interface EntryRejection {
   readonly reason: string;
   /** Whether the rejected node may retry. */
   readonly isTemporary?: boolean;
+  /** Whether the node has joined, and was removed before it learned of that. A node of 0.9 ignores the field. */
+  readonly isRemoved?: boolean;
 }
 
 /** An initial node's vote on the founders of the cluster (`topology/managed/founding-votes.ts`). */

@@ -95,7 +95,7 @@ test('nodes that have heard of each other have the same map, in whatever order t
   const random = new SeededRandom('1');
   const maps = [FIRST, FIRST, FIRST];
   const names = new Map<number, string>();
-  for (let step = 0; step < 230; step++) {
+  for (let step = 0; step < 270; step++) {
     const [one, other] = [random.integer(3), random.integer(3)];
     const before = maps[one]!;
     maps[one] = random.chance(0.8)

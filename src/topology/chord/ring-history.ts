@@ -13,8 +13,8 @@
 import { hash32 } from '../../base/slots.js';
 import { digestEntry } from '../../cluster/applied-entries.js';
 import { pruneMap } from '../../cluster/arrangement.js';
-import { type ClusterMap, type MapHistory, plannedOwners } from '../../cluster/map.js';
-import type { MapResponse } from '../../cluster/map-change.js';
+import { type ClusterMap, type MapHistory, type NodeDescription, plannedOwners } from '../../cluster/map.js';
+import { type MapResponse, refused } from '../../cluster/map-change.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { withReplicaChanges } from '../../cluster/replica-changes.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -197,6 +197,11 @@ export function withChange(map: ClusterMap, requested: RequestedChange, isSettle
   const history = getHistory(map);
   if (history.changes.some((made) => made.id === id))
     return { map, response: replayHistory(history, undefined, id).response! };
+  if (requested.change.change === 'add-node' && hasLeftSinceJoining(map, requested.change.node))
+    return {
+      map,
+      response: refused('NODE_REMOVED', `node '${requested.change.node.id}' has left the cluster`).answer,
+    };
   const { answer: response, change } = decide(map, requested, listUserVersions(history.changes));
   if (!response.ok) return { map, response };
   const time = getNextTime(history);
@@ -212,6 +217,20 @@ export function withChange(map: ClusterMap, requested: RequestedChange, isSettle
   const changed = withVersions(applyToMap(map, change).map, listUserVersions(next.changes));
   // A change without effect need not be sent to other nodes.
   return isSame(changed, map) ? { map, response } : { response, map: { ...changed, history: next } };
+}
+
+/**
+ * Each member that hears a newcomer asks for its admission, and such a request may arrive after the node's removal. The node stops
+ * when it learns of that, so the ring would wait for a member that never comes.
+ */
+function hasLeftSinceJoining(map: ClusterMap, { id, incarnation }: NodeDescription): boolean {
+  const changes = getHistory(map).changes.map(({ change }) => change);
+  const joinedAt = changes.findIndex(
+    (change) =>
+      change.change === 'add-node' && change.node.id === id && change.node.incarnation === incarnation,
+  );
+  const removedAt = changes.findLastIndex((change) => change.change === 'remove-node' && change.id === id);
+  return joinedAt >= 0 && removedAt > joinedAt && !hasNode(map, { id });
 }
 
 /** Compares two maps, ignoring their epochs. Parts that a change does not affect are the same objects in both maps. */

@@ -95,7 +95,7 @@ export class Admissions {
         // If no decision was possible, or its outcome is unknown, the node retries.
         if (!(error instanceof QuoinError) || !error.definite) return;
         if (error.retriable && !(error.code === 'OVERLOADED' && this.#isClusterFull)) return;
-        this.#refuse(node, error.message);
+        this.#refuse(node, error.message, error.code === 'NODE_REMOVED');
       })
       .finally(() => this.#admitting.delete(node.id));
   }
@@ -120,9 +120,10 @@ export class Admissions {
     });
   }
 
-  #refuse({ id, incarnation, grpc: address }: NodeDescription, reason: string): void {
+  #refuse({ id, incarnation, grpc: address }: NodeDescription, reason: string, isRemoved = false): void {
     if (this.#rejections.size >= MAX_REJECTIONS) this.#rejections.clear();
-    this.#rejections.set(id, { incarnation, address, reason });
+    this.#rejections.set(id, { incarnation, address, reason, ...(isRemoved && { isRemoved }) });
+    if (isRemoved) return;
     this.#host.logger.warn(
       { peer: id, reason },
       'a node was not let into the cluster: fix the reported cause, then start it again',

@@ -207,10 +207,10 @@ export class Formation {
     this.#rejections.delete(hello.node.id);
     const { entryRefusal: entryRejection } = hello;
     if (entryRejection?.incarnation === self.incarnation && entryRejection.address === self.grpc) {
-      const { reason, isTemporary } = entryRejection;
+      const { reason, isTemporary, isRemoved } = entryRejection;
       const rejection = `${hello.node.id} does not let this node in: ${reason}`;
       if (isTemporary !== true) {
-        this.#fail(new QuoinError('NODE_EXISTS', rejection));
+        this.#fail(new QuoinError(isRemoved === true ? 'NODE_REMOVED' : 'NODE_EXISTS', rejection));
         return false;
       }
       this.#rejections.set(hello.node.id, rejection);
