@@ -110,25 +110,33 @@ test.each([
   expect(world.scheduler.nowMs - nowMs).toBeLessThan(withinMs);
 });
 
+// Each case has one pause, since followers that have seen one wait longer.
 test.each([
   ['no calls', 0],
   ['one call a second', 1],
   ['short bursts of calls', 6],
-])('with %s, a leader that pauses for 290 ms at any moment stays', async (_, writes) => {
-  const { world, nodes, leader, followers, findLeader } = await open(3);
+])('with %s, a leader stays that pauses for 290 ms just before a heartbeat', async (_, writes) => {
+  const { world, nodes, leader, followers, findLeader, callRarely } = await open(3);
   const leaders = new Set([leader]);
   for (const node of followers)
     node.status.lifecycle.watchTicks(() => leaders.add(findLeader(node) ?? leader));
-  for (let afterMs = 0; afterMs < 400; afterMs += 21) {
-    for (let count = 0; count < writes; count++) {
-      await world.run(leader, ['INCR', 'key']);
-      await world.pass(25);
-    }
-    await world.pass(afterMs);
-    world.machines[nodes.indexOf(leader)]!.process!.pauseUntil(world.scheduler.nowMs + 290);
-    await world.pass(1000);
-    expect(leaders.size).toBe(1);
+  const call = async (): Promise<void> => {
+    for (let count = 0; count < writes; count++) await world.run(leader, ['INCR', 'key']);
+  };
+  await callRarely(2, call);
+  await call();
+  const heartbeats = vi.spyOn(RaftFollower.prototype, 'handleHeartbeat');
+  onTestFinished(() => heartbeats.mockRestore());
+  await world.pass(cluster.heartbeatIntervalMs);
+  for (let silentMs = 0, stepsLeft = 200; silentMs < 190; stepsLeft--) {
+    expect(stepsLeft, 'the leader rests within a second').toBeGreaterThan(0);
+    heartbeats.mockClear();
+    await world.pass(5);
+    silentMs = heartbeats.mock.calls.length > 0 ? 0 : silentMs + 5;
   }
+  world.machines[nodes.indexOf(leader)]!.process!.pauseUntil(world.scheduler.nowMs + 290);
+  await world.pass(1000);
+  expect(leaders.size).toBe(1);
 });
 
 // Six writes keep the leader awake for two heartbeats, so it may skip the second and then rest.
