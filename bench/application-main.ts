@@ -7,6 +7,7 @@ import type { open } from '../src/index.js';
 import { openBullMq } from './application/bullmq-loads.js';
 import { type ApplicationLoad, prepareQuoinLoads } from './application/loads.js';
 import { openSqlite } from './application/sqlite-loads.js';
+import { createQuoinTableLoads } from './application/whole-table-loads.js';
 
 interface OpenLibrary {
   readonly loads: Readonly<Record<string, ApplicationLoad>>;
@@ -17,7 +18,8 @@ async function openLibrary(library: string, location: string): Promise<OpenLibra
   if (library === 'sqlite') return openSqlite(location);
   if (library === 'bullmq') return openBullMq(Number(location));
   const store = await ((await import(library)) as { open: typeof open }).open(location);
-  return { loads: await prepareQuoinLoads(store.bucket()), close: () => Promise.resolve(store.close()) };
+  const loads = { ...(await prepareQuoinLoads(store.bucket())), ...createQuoinTableLoads(store.bucket()) };
+  return { loads, close: () => Promise.resolve(store.close()) };
 }
 
 const opened = await openLibrary(process.argv[2]!, process.argv[3]!);

@@ -154,6 +154,7 @@ export interface Swarm {
   /** Callers of the real client, two in each instance of an application (`application/`). Only where `keysTogether`. */
   readonly transactionCallers: number;
   readonly tableCallers: number;
+  readonly ledgerCallers: number;
   readonly jobCallers: number;
   readonly orderedJobCallers: number;
   readonly lockCallers: number;

@@ -9,10 +9,13 @@ import { type RunningProcess, startProcess } from '../support/processes.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import type { ApplicationLoadName } from './loads.js';
+import type { WholeTableLoadName } from './whole-table-loads.js';
+
+type LoadName = ApplicationLoadName | WholeTableLoadName;
 
 const PROGRAM = join(ROOT, 'dist', 'bench', 'application-main.js');
 const START_TIMEOUT_MS = 240_000;
-const READS: readonly ApplicationLoadName[] = [
+const READS: readonly LoadName[] = [
   'get-1',
   'get',
   'row-1',
@@ -21,12 +24,15 @@ const READS: readonly ApplicationLoadName[] = [
   'unique',
   'page',
   'loop',
+  ...(['small', 'large'] as const).flatMap(
+    (size) => [`count-${size}`, `count-index-${size}`, `snapshot-${size}`] as const,
+  ),
 ];
 
 export type Cores = 'all' | 'one';
 
 export interface ApplicationProcess {
-  toLoad(name: ApplicationLoadName): Load<Tally>;
+  toLoad(name: LoadName): Load<Tally>;
   /** Closes the store, and resolves when the process has ended. */
   stop(): Promise<void>;
 }
@@ -111,7 +117,7 @@ export function toContender(
   name: string,
   warmUpSeconds: number,
   startApplication: () => Promise<ApplicationProcess>,
-  loads: Readonly<Record<string, ApplicationLoadName>>,
+  loads: Readonly<Record<string, LoadName>>,
 ): TalliedContender {
   return {
     name,

@@ -151,13 +151,17 @@ function completeQuoinJobs(bucket: Bucket, concurrency: number): ApplicationLoad
   });
 }
 
-/** Stores the rows and keys that the loads read, and returns the loads by name. */
-export async function prepareQuoinLoads(bucket: Bucket) {
-  const users = bucket.table('users', User, {
+export function declareUsers(bucket: Bucket, name: string) {
+  return bucket.table(name, User, {
     key: ['id'],
     unique: { byEmail: ['email'] },
     indexes: { byTeam: ['team'] },
   });
+}
+
+/** Stores the rows and keys that the loads read, and returns the loads by name. */
+export async function prepareQuoinLoads(bucket: Bucket) {
+  const users = declareUsers(bucket, 'users');
   let rows = 0;
   const insertBulk = () =>
     bucket.transaction(async (tx) => {

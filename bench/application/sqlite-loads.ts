@@ -14,6 +14,7 @@ import {
   TEAMS,
   toUser,
 } from './loads.js';
+import { createSqliteTableLoads } from './whole-table-loads.js';
 
 export function openSqlite(directory: string) {
   mkdirSync(directory, { recursive: true });
@@ -48,6 +49,7 @@ export function openSqlite(directory: string) {
   for (let count = 0; count < BULK_ROWS; count++)
     insertPair.run({ key: `user:${count}`, value: JSON.stringify(toUser(count)) });
   const loads = {
+    ...createSqliteTableLoads(database),
     'get-1': repeatCall(1, (count) => checkFound(selectValue.get(`user:${count % BULK_ROWS}`) !== undefined)),
     'row-1': repeatCall(1, getRow),
     row: repeatCall(CALLERS, getRow),

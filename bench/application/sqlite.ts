@@ -12,7 +12,8 @@ import {
   startOnDirectory,
   toContender,
 } from './application-process.js';
-import { BULK_ROWS, CALLERS, IMPORTED_ROWS, PAGE_ROWS, STORED_ROWS } from './loads.js';
+import { BULK_ROWS, CALLERS, IMPORTED_ROWS, PAGE_ROWS, STORED_ROWS, TEAMS } from './loads.js';
+import { IMPORT_LINES, TABLE_ROWS } from './whole-table-loads.js';
 
 const LIBRARIES = { quoin: findPackageEntry(QUOIN), sqlite: 'sqlite' };
 const LOADS = {
@@ -26,6 +27,18 @@ const LOADS = {
   [`insert, ${CALLERS} callers`]: 'insert',
   [`${BULK_ROWS} inserts in a transaction`]: 'bulk',
   [`setMany of ${IMPORTED_ROWS.toLocaleString('en-US')} new rows, per row`]: 'set-many',
+  ...Object.fromEntries(
+    (['small', 'large'] as const).flatMap((size) => {
+      const counts = [TABLE_ROWS[size], TABLE_ROWS[size] / TEAMS, IMPORT_LINES[size]];
+      const [rows, teamRows, lines] = counts.map((count) => count.toLocaleString('en-US'));
+      return [
+        [`count of ${rows} rows`, `count-${size}`],
+        [`count of ${teamRows} rows by an index`, `count-index-${size}`],
+        [`snapshot of ${rows} rows, per row`, `snapshot-${size}`],
+        [`import of ${lines} lines, per row`, `import-${size}`],
+      ] as const;
+    }),
+  ),
 } as const;
 
 export interface SqliteFigures extends ComparedRates {

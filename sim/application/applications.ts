@@ -6,6 +6,7 @@ import { patchHidden } from '../patch.js';
 import type { WorkloadClients } from '../workloads/workload.js';
 import { ApplicationWorkload } from './application-workload.js';
 import { JobApplication } from './jobs.js';
+import { LedgerApplication } from './ledger.js';
 import { LockApplication } from './locks.js';
 import { OrderedJobApplication } from './ordered-jobs.js';
 import { ScheduleApplication } from './schedules.js';
@@ -25,6 +26,7 @@ import { DeliberateError } from './write-outcomes.js';
 const APPLICATIONS = [
   ['transactions', 'transactionCallers', TransactionApplication, [TRANSACTION_TOURS, COLLECTION_TOURS]],
   ['tables', 'tableCallers', TableApplication, [TABLE_TOURS, ROW_TOURS]],
+  ['ledger', 'ledgerCallers', LedgerApplication, []],
   ['jobs', 'jobCallers', JobApplication, [JOB_TOURS, WORKER_TOURS]],
   ['ordered jobs', 'orderedJobCallers', OrderedJobApplication, []],
   ['held locks', 'lockCallers', LockApplication, [LOCK_TOURS]],

@@ -195,6 +195,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     sentinelClients: 0,
     transactionCallers: 0,
     tableCallers: 0,
+    ledgerCallers: 0,
     jobCallers: 0,
     orderedJobCallers: 0,
     lockCallers: 0,

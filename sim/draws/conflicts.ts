@@ -42,7 +42,14 @@ export function withNeeded(name: SwitchName): SwitchName[] {
 }
 
 const EVENTUAL_CLIENTS = ['quorums of two', 'quorums of one', 'maxIdle'] as const;
-const APPLICATIONS = ['transactions', 'tables', 'jobs', 'held locks', 'scheduled jobs'] as const;
+const APPLICATIONS = [
+  'transactions',
+  'tables',
+  'snapshots of tables',
+  'jobs',
+  'held locks',
+  'scheduled jobs',
+] as const;
 /** The checkers of these clients cannot allow for a lost write. */
 const EXACT_CLIENTS = [
   ...APPLICATIONS,

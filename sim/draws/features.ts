@@ -115,6 +115,14 @@ export const FEATURES = {
     counters: ['checkedCommits'],
   },
   tables: clients(0.7, 'tableCallers', [3, 4], 'checkedRows'),
+  'snapshots of tables': {
+    chance: 0.4,
+    on: (random) => ({
+      ledgerCallers: 3 + random.integer(2),
+      limits: { maxSnapshotPageRows: random.pick([2, 5]), minRankedKeys: 2 },
+    }),
+    counters: ['checkedSums'],
+  },
   jobs: clients(0.7, 'jobCallers', [2, 4], 'checkedJobs'),
   'ordered jobs': clients(0.5, 'orderedJobCallers', [2, 4], 'checkedJobOrders'),
   'held locks': clients(0.6, 'lockCallers', [3, 4], 'checkedHolders'),

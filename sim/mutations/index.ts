@@ -44,6 +44,7 @@ import type { AnyReplica } from '../observe.js';
 import { patchGetter, patchHidden, patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import { JOB_MUTATIONS } from './application/jobs.js';
+import { LEDGER_MUTATIONS } from './application/ledger.js';
 import { HELD_LOCK_MUTATIONS } from './application/locks.js';
 import { TABLE_MUTATIONS } from './application/tables.js';
 import { TOUR_MUTATIONS } from './application/tours/index.js';
@@ -756,6 +757,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CHUNK_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
   ...TABLE_MUTATIONS,
+  ...LEDGER_MUTATIONS,
   ...TOUR_MUTATIONS,
   ...JOB_MUTATIONS,
   ...HELD_LOCK_MUTATIONS,

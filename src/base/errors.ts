@@ -439,6 +439,13 @@ export const ERRORS = {
     retriable: false,
     remedy: 'A file of the data directory does not match its checksum; the message says how to replace it.',
   },
+  SNAPSHOT_ABORTED: {
+    resp: 'ERR',
+    http: 409,
+    definite: true,
+    retriable: false,
+    remedy: 'Discard the rows that the snapshot has yielded, and take a new one.',
+  },
   // Backups
   BACKUP_FAILED: {
     resp: 'ERR',

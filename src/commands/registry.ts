@@ -31,6 +31,7 @@ import { CHUNK_COMMANDS } from './internal/chunks.js';
 import { quoinAtomic } from './internal/quoin-atomic.js';
 import { quoinCheckRange } from './internal/quoin-check-range.js';
 import { quoinCountKeys } from './internal/quoin-count-keys.js';
+import { quoinCountRows } from './internal/quoin-count-rows.js';
 import { quoinDelete } from './internal/quoin-delete.js';
 import { quoinGet } from './internal/quoin-get.js';
 import { quoinList } from './internal/quoin-list.js';
@@ -39,6 +40,7 @@ import { quoinPlace } from './internal/quoin-place.js';
 import { quoinPut } from './internal/quoin-put.js';
 import { quoinRange } from './internal/quoin-range.js';
 import { quoinReadIndex } from './internal/quoin-read-index.js';
+import { quoinReadRows } from './internal/quoin-read-rows.js';
 import { quoinSize } from './internal/quoin-size.js';
 import { quoinSlotCount } from './internal/quoin-slot-count.js';
 import { quoinSlotKeys } from './internal/quoin-slot-keys.js';
@@ -207,6 +209,8 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinCheckRange,
   quoinExecRo,
   quoinReadIndex,
+  quoinCountRows,
+  quoinReadRows,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

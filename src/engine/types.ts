@@ -182,6 +182,8 @@ export interface OrderedKeys {
    * more of the index.
    */
   walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): boolean;
+  /** Returns how many keys the engine has in a range, or undefined while the order cannot prove it. With `prepares`, it computes more ranks. */
+  countRange?(range: KeyRange, prepares: boolean): number | undefined;
   /** Rank queries. Present only if the order is always complete. */
   readonly ranks?: KeyRanks;
   /** Runs work that adds many keys and clears no slot. The keys are put in order together, which is faster. */

@@ -3,6 +3,8 @@ import type { KeyMapping } from '../base/key-mapping.js';
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineRecord } from '../engine/record.js';
 import type { Elements } from './elements.js';
+import type { PrefixPage, PrefixQuery } from './prefix-reads.js';
+import type { ErrorReply } from './reply.js';
 import type { Undoable } from './undo-list.js';
 
 /** When and how often a key was used, as seen by the node that serves the request. */
@@ -68,6 +70,10 @@ export interface KeySpace extends Undoable {
    * caller must discard what was visited, unless the order is built and the command is a read outside log entries and scripts.
    */
   walkBuiltOrder?(range: KeyRange, visitor: (key: Buffer) => boolean): boolean;
+  /** Returns the number of live keys in a range if the ranks of the order prove it. With `prepares`, it computes more of them. */
+  countRange?(range: KeyRange, prepares: boolean): number | undefined;
+  /** Reads a page in a bucket whose keys live together. Snapshots belong to this node, and are no part of the replicated state. */
+  readPrefixes?(query: PrefixQuery): PrefixPage | ErrorReply;
   /** Finishes building the order of the keys, which `scanInOrder` only advances by one step. */
   buildOrder?(): void;
   /** Number of keys in this group, including expired ones that are not removed yet, as in Redis. */

@@ -20,7 +20,7 @@ const REASON = new Error('the user has left');
 
 /** These members make no call. `once` returns at once, and has a test of its own. */
 type NoCall = symbol | 'name' | 'bucket' | 'bytes' | 'json' | 'group' | 'once' | 'outside';
-type Handles = 'hash' | 'list' | 'setOf' | 'sortedSet' | 'stream' | 'table' | 'queue';
+type Handles = 'hash' | 'list' | 'setOf' | 'sortedSet' | 'stream' | 'table' | 'queue' | 'snapshot';
 /** The arguments before the options. The compiler demands a line for each method. */
 type Arguments<Handle> = Record<Exclude<keyof Handle, NoCall | Handles>, readonly unknown[]>;
 

@@ -2,7 +2,7 @@
  * A command on a hash, list, set, sorted set or stream, in Redis syntax. The typed handles of `quoin/client` and of embedded
  * nodes send all their methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
  * A transaction also sends `QUOIN.VERSION key` this way, before it reads a collection.
- * A worker sends `QUOIN.TAKE-JOBS`, and a table `QUOIN.READ-INDEX`.
+ * A worker sends `QUOIN.TAKE-JOBS`, and a table `QUOIN.READ-INDEX`, `QUOIN.COUNT-ROWS` and `QUOIN.READ-ROWS`.
  */
 
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
@@ -11,7 +11,9 @@ import { LIMITS } from '../../base/limits.js';
 import { checkArity } from '../../commands/arity.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
 import type { CommandDefinition } from '../../commands/definition.js';
+import { parseCountQuery, quoinCountRows } from '../../commands/internal/quoin-count-rows.js';
 import { parseIndexQuery, quoinReadIndex } from '../../commands/internal/quoin-read-index.js';
+import { parsePrefixQuery, quoinReadRows } from '../../commands/internal/quoin-read-rows.js';
 import { quoinVersion } from '../../commands/internal/quoin-version.js';
 import { commandByName } from '../../commands/registry.js';
 import { quoinTakeJobs, toJobPrefix } from '../../commands/stream/quoin-take-jobs.js';
@@ -42,6 +44,8 @@ import {
 } from './gateway.js';
 
 const CATEGORIES: ReadonlySet<string> = new Set(['hash', 'list', 'set', 'sorted-set', 'stream']);
+/** The internal commands that a call may carry. */
+const CARRIED = new Set([quoinTakeJobs, quoinVersion, quoinReadIndex, quoinCountRows, quoinReadRows]);
 /** No command has a longer name. */
 const LONGEST_NAME_BYTES = 64;
 
@@ -60,9 +64,10 @@ interface CollectionTarget {
 function findDefinition(name: Buffer | undefined): CommandDefinition {
   if (name === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'the command is missing');
   const definition = commandByName(name.toString('latin1', 0, LONGEST_NAME_BYTES).toLowerCase());
-  if (definition === quoinTakeJobs || definition === quoinVersion || definition === quoinReadIndex)
-    return definition;
-  if (definition !== undefined && !definition.internal && CATEGORIES.has(definition.category))
+  if (
+    definition !== undefined &&
+    (definition.internal ? CARRIED.has(definition) : CATEGORIES.has(definition.category))
+  )
     return definition;
   throw new QuoinError(
     'UNKNOWN_COMMAND',
@@ -131,6 +136,34 @@ function checkIndexRights(
   checkRights(access, caller, { right: 'get', bucket, key: catalogKey, prefix: Buffer.from(rowPrefix) });
 }
 
+/** A count by the primary key reads no row outside its prefix. */
+function checkCountRights(
+  access: AccessControl,
+  caller: Caller,
+  bucket: string,
+  args: readonly Buffer[],
+): void {
+  const query = parseCountQuery(args);
+  if (query instanceof ErrorReply) throw toQuoinError(query);
+  const { key, catalogKey, rowPrefix, check } = query;
+  checkRights(access, caller, { right: 'scan', bucket });
+  checkRights(access, caller, { right: 'get', bucket, key, prefix: key });
+  if (check !== undefined)
+    checkRights(access, caller, { right: 'get', bucket, key: catalogKey, prefix: Buffer.from(rowPrefix) });
+}
+
+function checkRowRights(
+  access: AccessControl,
+  caller: Caller,
+  bucket: string,
+  args: readonly Buffer[],
+): void {
+  const query = parsePrefixQuery(args);
+  if (query instanceof ErrorReply) throw toQuoinError(query);
+  checkRights(access, caller, { right: 'scan', bucket });
+  for (const prefix of query.prefixes) checkRights(access, caller, { right: 'get', bucket, prefix });
+}
+
 /** Like `parseCollectionCall`, and also checks the caller's rights. */
 export function authorizeCollectionCall(
   access: AccessControl,
@@ -144,6 +177,9 @@ export function authorizeCollectionCall(
   else if (call.definition === quoinTakeJobs) checkWorkerRights(access, caller, target.bucket.name, call.key);
   else if (call.definition === quoinReadIndex)
     checkIndexRights(access, caller, target.bucket.name, call.args);
+  else if (call.definition === quoinCountRows)
+    checkCountRights(access, caller, target.bucket.name, call.args);
+  else if (call.definition === quoinReadRows) checkRowRights(access, caller, target.bucket.name, call.args);
   else checkCommandRights(access, caller, target.bucket.name, call);
   return call;
 }

@@ -73,6 +73,8 @@ const METHOD_OPTIONS = {
   transaction: KEY_OPTIONS,
   'tx.set': ['ttlMs', 'keepTtl'],
   'a queue': CALL_OPTIONS,
+  snapshot: CALL_OPTIONS,
+  'table.import': CALL_OPTIONS,
   'table.get': CALL_OPTIONS,
   'table.getMany': CALL_OPTIONS,
   'table.delete': CALL_OPTIONS,

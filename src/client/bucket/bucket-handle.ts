@@ -35,8 +35,17 @@ import { BucketQueue } from '../queues/queue.js';
 import type { JobQueue, QueueOptions } from '../queues/types.js';
 import { untilAborted } from '../signals.js';
 import { DEFAULT_TABLE_VERSION } from '../tables/layout.js';
+import { readSnapshot } from '../tables/snapshot.js';
 import { BucketTable } from '../tables/table.js';
-import type { IndexFields, KeyFields, Table, TableOptions, TableShape } from '../tables/types.js';
+import type {
+  IndexFields,
+  KeyFields,
+  SnapshotRow,
+  SnapshotTable,
+  Table,
+  TableOptions,
+  TableShape,
+} from '../tables/types.js';
 import type { ApplicationClock } from '../timers.js';
 import { callOutside, rejectOuterCall } from '../transactions/outer-calls.js';
 import { isAnyRunTracked, noteOuterWrite } from '../transactions/outer-writes.js';
@@ -85,6 +94,7 @@ import { ChangeIterator, type WatchOptions } from './changes.js';
 import { Computations } from './computations.js';
 import { mapConcurrently } from './concurrent-calls.js';
 import { namesExpiry } from './expiry.js';
+import type { CallOptions } from './inputs.js';
 import { addKeyToError } from './key-errors.js';
 import { checkVersionExpiry, setKeepingExpiry } from './versioned-write.js';
 
@@ -390,19 +400,25 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     const Key extends KeyFields<Row>,
     const Unique extends IndexFields<Row> = Record<never, never>,
     const Ordered extends IndexFields<Row> = Record<never, never>,
+    Name extends string = string,
   >(
-    name: string,
+    name: Name,
     schema: StandardSchema<Input, Row>,
     options: TableOptions<Key, Unique, Ordered>,
-  ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }> {
-    const table = new BucketTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(
-      this,
-      name,
-      schema,
-      options,
-    );
+  ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }, Name> {
+    const table = new BucketTable<
+      { input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered },
+      Name
+    >(this, name, schema, options);
     this.noteTable(table, options.version ?? DEFAULT_TABLE_VERSION);
     return table;
+  }
+
+  snapshot<Member extends SnapshotTable>(
+    tables: readonly Member[],
+    options?: CallOptions,
+  ): AsyncIterable<SnapshotRow<Member>> {
+    return readSnapshot(this, tables, options) as AsyncIterable<SnapshotRow<Member>>;
   }
 
   /** `Quoin` overrides this, to prepare all of its tables at once. */

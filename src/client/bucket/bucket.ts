@@ -24,7 +24,14 @@ import type {
   ScheduleOptions,
 } from '../locks/options.js';
 import type { JobQueue, QueueOptions } from '../queues/types.js';
-import type { IndexFields, KeyFields, Table, TableOptions } from '../tables/types.js';
+import type {
+  IndexFields,
+  KeyFields,
+  SnapshotRow,
+  SnapshotTable,
+  Table,
+  TableOptions,
+} from '../tables/types.js';
 import type { JsonTransaction, Transaction } from '../transactions/types.js';
 import type { Change, Changes, WatchOptions } from './changes.js';
 import type { Bytes, CallOptions, ChangeOptions } from './inputs.js';
@@ -239,11 +246,20 @@ export interface Bucket {
     const Key extends KeyFields<Row>,
     const Unique extends IndexFields<Row> = Record<never, never>,
     const Ordered extends IndexFields<Row> = Record<never, never>,
+    Name extends string = string,
   >(
-    name: string,
+    name: Name,
     schema: StandardSchema<Input, Row>,
     options: TableOptions<Key, Unique, Ordered>,
-  ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>;
+  ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }, Name>;
+  /**
+   * Yields all rows of some tables of this bucket as of one moment, while writes go on. If the node loses the snapshot, the loop
+   * rejects with SNAPSHOT_ABORTED.
+   */
+  snapshot<Member extends SnapshotTable>(
+    tables: readonly Member[],
+    options?: CallOptions,
+  ): AsyncIterable<SnapshotRow<Member>>;
   /**
    * Keys as text, in no particular order. A key that is there throughout is seen at least once; one that comes or goes
    * meanwhile may or may not be. Bytes that are not valid UTF-8 become replacement characters: see `scanBytes`. In an

@@ -31,6 +31,8 @@ import type {
   KeyFields,
   MigrationPreview,
   PrepareOptions,
+  SnapshotRow,
+  SnapshotTable,
   Table,
   TableOptions,
 } from '../tables/types.js';
@@ -101,12 +103,21 @@ export abstract class BaseQuoin implements Store {
     const Key extends KeyFields<Row>,
     const Unique extends IndexFields<Row> = Record<never, never>,
     const Ordered extends IndexFields<Row> = Record<never, never>,
+    Name extends string = string,
   >(
-    name: string,
+    name: Name,
     schema: StandardSchema<Input, Row>,
     options: TableOptions<Key, Unique, Ordered>,
-  ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }> {
+  ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }, Name> {
     return this.#default.table(name, schema, options);
+  }
+
+  /** Yields all rows of some tables of the default bucket as of one moment, while writes go on. */
+  snapshot<Member extends SnapshotTable>(
+    tables: readonly Member[],
+    options?: CallOptions,
+  ): AsyncIterable<SnapshotRow<Member>> {
+    return this.#default.snapshot(tables, options);
   }
 
   /** Declares a queue in the default bucket. */

@@ -138,7 +138,12 @@ export class RowBatchWriter {
     this.#table = table;
   }
 
-  async set(rows: readonly EncodedRow[], ttlMs: RowTtl, options: RowWriteOptions): Promise<void> {
+  async set(
+    rows: readonly EncodedRow[],
+    ttlMs: RowTtl,
+    options: RowWriteOptions,
+    onCommit?: (rowCount: number) => void,
+  ): Promise<void> {
     let writtenRows = 0;
     try {
       while (writtenRows < rows.length)
@@ -146,8 +151,10 @@ export class RowBatchWriter {
           rows.slice(writtenRows, writtenRows + BATCH_ROWS),
           ttlMs,
           options,
-        ))
+        )) {
           writtenRows += count;
+          onCommit?.(count);
+        }
     } catch (error) {
       if (writtenRows === 0 || !(error instanceof QuoinError)) throw error;
       const message = `${error.message}; the first ${writtenRows} rows are written`;

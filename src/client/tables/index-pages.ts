@@ -3,6 +3,7 @@
  * whose rights cover only some of the rows.
  */
 import { decodeIndexPage, type IndexPage } from '../../base/encoding/index-page.js';
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { type KeyRange, restOfRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
@@ -41,8 +42,42 @@ export async function* groupIntoBatches<Item>(
   if (batch.length > 0) yield batch;
 }
 
-export class IndexPageFetcher {
+export function decodePageReply([page, aheadMs]: readonly PlainReply[]): IndexPage {
+  return decodeIndexPage(decodeBytesReply(page), decodeIntegerReply(aheadMs));
+}
+
+/** A read that the caller can do without. After a denial it is not sent for a while. */
+export class OptionalCommand {
+  readonly #name: string;
   #retryAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(name: string) {
+    this.#name = name;
+  }
+
+  /** Resolves to undefined if the node has not run it. */
+  async run(
+    runner: IndexPageRunner,
+    args: readonly Buffer[],
+    signal: AbortSignal | undefined,
+  ): Promise<readonly PlainReply[] | undefined> {
+    if (runner.clock.monotonicMs() < this.#retryAtMs) return undefined;
+    try {
+      const command = { name: this.#name, key: args[0]!, args, isWrite: false };
+      const reply = decodeListReply(await runner.runCommand(command, { signal }));
+      return reply.length === 0 ? undefined : reply;
+    } catch (error) {
+      if (hasErrorCode(error, 'NOT_PERMITTED'))
+        this.#retryAtMs = runner.clock.monotonicMs() + DENIAL_RETRY_MS;
+      // The cluster may be held at a lower level, or still have nodes of 0.9.
+      else if (!hasErrorCode(error, 'LEVEL_TOO_LOW', 'UNKNOWN_COMMAND')) throw error;
+      return undefined;
+    }
+  }
+}
+
+export class IndexPageFetcher {
+  readonly #command = new OptionalCommand('QUOIN.READ-INDEX');
 
   /** Resolves to undefined if the caller has to read key by key. */
   fetchEntry(
@@ -81,19 +116,7 @@ export class IndexPageFetcher {
     args: readonly Buffer[],
     signal: AbortSignal | undefined,
   ): Promise<IndexPage | undefined> {
-    if (runner.clock.monotonicMs() < this.#retryAtMs) return undefined;
-    try {
-      const command = { name: 'QUOIN.READ-INDEX', key: args[0]!, args, isWrite: false };
-      const [page, aheadMs] = decodeListReply(await runner.runCommand(command, { signal }));
-      return page === undefined
-        ? undefined
-        : decodeIndexPage(decodeBytesReply(page), decodeIntegerReply(aheadMs));
-    } catch (error) {
-      if (hasErrorCode(error, 'NOT_PERMITTED'))
-        this.#retryAtMs = runner.clock.monotonicMs() + DENIAL_RETRY_MS;
-      // A cluster of 0.9 may still be held below level 5.
-      else if (!hasErrorCode(error, 'LEVEL_TOO_LOW')) throw error;
-      return undefined;
-    }
+    const reply = await this.#command.run(runner, args, signal);
+    return reply && decodePageReply(reply);
   }
 }

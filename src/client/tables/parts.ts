@@ -1,6 +1,7 @@
 /** What the readers and writers of one table handle share. */
 import type { StructureBucket } from '../transactions/structures.js';
 import type { CatalogCache } from './catalog-cache.js';
+import type { RowCounter } from './count.js';
 import type { StaleRowGuard } from './indexes/stale-rows.js';
 import type { TableLayout } from './layout.js';
 import type { BoundTypeChecker } from './lookups/bound-types.js';
@@ -11,6 +12,7 @@ export interface TableParts {
   readonly bucket: StructureBucket;
   readonly layout: TableLayout;
   readonly format: RowFormat;
+  readonly counter: RowCounter;
   readonly catalogs: CatalogCache;
   readonly boundTypes: BoundTypeChecker;
   readonly misses: MissResolver;

@@ -209,15 +209,27 @@ export class TableReader {
     return finish(undefined);
   }
 
-  /** Walks the range, because clients of 0.6 would not maintain a counter. */
   async count(index: DeclaredIndex | undefined, options: UncheckedRowRange = {}): Promise<number> {
     checkBucketOptions('table.count', options);
-    let count = 0;
     if (options.filter !== undefined) {
+      let count = 0;
       for await (const _ of this.entries(index, options)) count++;
       return count;
     }
+    // A transaction's commit checks each key, and only the client can tell that two entries lead to one row.
+    const mayRepeat =
+      index?.paths === true &&
+      mayRepeatRows(index, new RowSelection(this.#layout.toIndexPrefix(index.name), index.fields, options));
+    if (this.#source.isTransaction || mayRepeat) return await this.#countListed(index, options);
+    const source = this.#parts.counter.tally(this.#source, index);
+    const limit = checkLimit(options.limit);
+    const listedRows = await new TableReader(this.#parts, source).#countListed(index, options);
+    return Math.min(listedRows + source.tally.rows, limit);
+  }
+
+  async #countListed(index: DeclaredIndex | undefined, options: UncheckedRowRange): Promise<number> {
     const { pages, limit } = this.#findRows(index, options, 'count');
+    let count = 0;
     for await (const page of limitPages(pages, limit)) count += page.length;
     return count;
   }

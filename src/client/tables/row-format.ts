@@ -40,6 +40,8 @@ export interface EncodedRow {
   readonly stored: StoredFields;
   /** What a read of the row returns. */
   readonly value: object;
+  /** An imported row has its own, which overrides that of the call. 0 means no expiry. */
+  readonly ttlMs?: number;
 }
 
 const PLAIN_JSON_REMEDY =

@@ -29,8 +29,8 @@ export interface RowSource {
   listRows(scan: TableScan, keysOnly: boolean): ListedPages;
   /** Resolves to undefined if the caller has to `read` the entry and its row. */
   followEntry(key: string, signal: AbortSignal | undefined): Promise<IndexPage | undefined>;
-  /** Yields pages with their rows, or entries whose rows the caller has to `read`. */
-  followRange(scan: TableScan): AsyncIterable<IndexPage | ListedEntries>;
+  /** Yields pages with their rows, or entries whose rows the caller has to `read`. A count needs `bounded` to judge nulls. */
+  followRange(scan: TableScan, bounded?: { readonly to: number }): AsyncIterable<IndexPage | ListedEntries>;
 }
 
 function toListing({ range, isReverse, limit, pageRows, signal }: TableScan) {

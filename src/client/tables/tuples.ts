@@ -6,6 +6,7 @@
  * - one encoding is a prefix of another only if its tuple is;
  * - null sorts before all other values. Only an index has it, and `encodeTuple` rejects it.
  */
+import { encodeScalar, NULL_PART } from '../../base/encoding/key-scalars.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
@@ -13,17 +14,13 @@ import { getTypeTag } from '../json/values.js';
 
 type Scalar = string | number | boolean;
 
-export const NULL_PART = 'a#';
+export { NULL_PART };
 /** Every other value sorts after this text, and null before it. */
 export const AFTER_NULL = 'b';
 
 const SIGN_BIT = 1n << 63n;
 const ALL_BITS = (1n << 64n) - 1n;
 const DOUBLE = new DataView(new ArrayBuffer(8));
-const LONE_SURROGATE = /\p{Surrogate}/u;
-const UP_TO_PERCENT = /[^&-\uffff]/g;
-const NEEDS_NO_ESCAPE = /^[&-\ud7ff]*$/;
-const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 function isDate(value: unknown): value is Date {
   return typeof value === 'object' && getTypeTag(value) === 'Date';
@@ -42,31 +39,10 @@ export function checkKeyDate(value: unknown): void {
     throw new QuoinError('WRONG_ARGUMENTS', 'a date in a key or an index must have a year from 0 to 9999');
 }
 
-function toHex(word: number): string {
-  return (
-    HEX_BYTES[word >>> 24]! +
-    HEX_BYTES[(word >>> 16) & 255]! +
-    HEX_BYTES[(word >>> 8) & 255]! +
-    HEX_BYTES[word & 255]!
-  );
-}
-
-/** Flips the sign bit, and all bits of a negative number, so that the digits sort as the numbers do. */
-function encodeNumber(value: number): string {
-  // Adding zero makes -0 equal to 0.
-  DOUBLE.setFloat64(0, value + 0);
-  const flip = value < 0 ? -1 : 0;
-  return toHex(DOUBLE.getInt32(0) ^ (flip | (1 << 31))) + toHex(DOUBLE.getInt32(4) ^ flip);
-}
-
 function encodePart(part: unknown): string {
   checkKeyDate(part);
-  const value = toKeyScalar(part);
-  if (typeof value === 'boolean') return `b${Number(value)}#`;
-  if (typeof value === 'number' && !Number.isNaN(value)) return `n${encodeNumber(value)}#`;
-  if (typeof value === 'string' && NEEDS_NO_ESCAPE.test(value)) return `s${value}#`;
-  if (typeof value === 'string' && !LONE_SURROGATE.test(value))
-    return `s${value.replace(UP_TO_PERCENT, (low) => `%${HEX_BYTES[low.charCodeAt(0)]!}`)}#`;
+  const encoded = encodeScalar(toKeyScalar(part));
+  if (encoded !== undefined) return encoded;
   throw new QuoinError(
     'WRONG_ARGUMENTS',
     'each value of a key or an index must be well-formed text, a number, a boolean or a date',

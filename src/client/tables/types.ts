@@ -218,7 +218,7 @@ export interface TableIndex<Row, Fields> {
   entries(options?: RowFilterOptions<Row, Fields>): AsyncIterable<RowEntry<Row>>;
   /** Returns the first rows of a range: `limit` of them, 100 by default, less those that `onInvalid` has received. */
   page(options?: RowPageOptions<Row, Fields>): Promise<RowPage<Row>>;
-  /** Counts the rows of a range by walking it. Without `filter`, rows that miss the schema count too. */
+  /** Counts the rows of a range without sending them, where it can. Without `filter`, rows that miss the schema count too. */
   count(options?: RowFilterOptions<Row, Fields>): Promise<number>;
   /**
    * Deletes the rows of a range, and returns their number. It is atomic only inside a transaction, and commits batches otherwise.
@@ -274,8 +274,25 @@ export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<
   ): TableIndex<Shape['row'], DeclaredFields<Shape['indexes'][Name]>>;
 }
 
-export interface Table<Shape extends TableShape> extends TransactionTable<Shape> {
+/** What `snapshot` needs of a table's type. */
+export interface SnapshotTable {
   readonly name: string;
+  get(key: never): Promise<object | undefined>;
+}
+
+/** A row of one of these tables. A comparison of `table` with a name narrows `value`. */
+export type SnapshotRow<Member extends SnapshotTable> = Member extends unknown
+  ? { readonly table: Member['name']; readonly value: NonNullable<Awaited<ReturnType<Member['get']>>> }
+  : never;
+
+export interface Table<Shape extends TableShape, Name extends string = string>
+  extends TransactionTable<Shape> {
+  readonly name: Name;
+  /**
+   * Sets the rows in the lines of `quoin table export`, after `upgrade` and with their expiries, and returns their number. It skips
+   * expired rows, and commits batches. If it rejects a line, the error names it, and the lines before it are imported.
+   */
+  import(lines: Iterable<string> | AsyncIterable<string>, options?: ChangeOptions): Promise<number>;
   /** Yields the changes of rows, as `Bucket.watch` does for keys. */
   watch(
     options?: Pick<RowRangeOptions<FieldValues<Shape['row'], Shape['key']>>, 'prefix' | 'after' | 'signal'>,

@@ -112,8 +112,9 @@ export class TableWriter {
       for (const row of rows) {
         const old = await this.#readForWrite(row.id);
         areNew &&= old === undefined;
-        if (!isExpiryNamed && old?.expiresAt !== undefined) await this.#requireBucketTtl(row.id);
-        await this.#put(row, old, ttlMs);
+        if (!isExpiryNamed && row.ttlMs === undefined && old?.expiresAt !== undefined)
+          await this.#requireBucketTtl(row.id);
+        await this.#put(row, old, row.ttlMs ?? ttlMs);
       }
     });
     return areNew;
@@ -129,7 +130,7 @@ export class TableWriter {
     const catalog = await this.openCatalog();
     this.#layout.checkPrepared(catalog);
     await this.#checkUniqueIndexes(catalog);
-    return rows.every((row) => this.#bufferUnread(row, catalog, ttlMs));
+    return rows.every((row) => this.#bufferUnread(row, catalog, row.ttlMs ?? ttlMs));
   }
 
   /** A first run leaves the checks to the commit. If they fail, the rerun reads, because an entry may have outlived its row. */

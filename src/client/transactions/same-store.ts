@@ -30,6 +30,14 @@ async function compareNodes(
   return isSameCluster(known, found);
 }
 
+export async function isSameStore(
+  own: IdentifiableBucket,
+  other: IdentifiableBucket,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  return isSameBucket(own, other) || (await compareNodes(own, other, signal));
+}
+
 /** Fails the transaction if the bucket is one of another store. `subject` names the table or queue. */
 export function requireSameStore(
   buffer: TransactionBuffer,

@@ -18,7 +18,7 @@ import { isMarked } from '../../types/collections/stored-value.js';
 import { type CommandDefinition, defineCommand, type PreloadView } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 
-interface IndexQuery {
+export interface IndexQuery {
   readonly key: Buffer;
   readonly catalogKey: Buffer;
   readonly rowPrefix: string;
@@ -46,7 +46,7 @@ export function parseIndexQuery(args: readonly Buffer[]): IndexQuery | ErrorRepl
 }
 
 /** Returns one key more than the limit if the range goes on, and undefined if the order of the keys is not available. */
-function listEntryKeys(
+export function listEntryKeys(
   view: PreloadView,
   { key, range, isReverse, limit }: IndexQuery,
 ): Buffer[] | undefined {
@@ -57,19 +57,33 @@ function listEntryKeys(
 }
 
 /** A long value would hold up the other replies on its connection. */
-function isShortString(stored: Buffer): boolean {
+export function isShortString(stored: Buffer): boolean {
   return stored.length <= LIMITS.maxPipelinedValueBytes && !isMarked(stored);
 }
 
 /** Returns undefined for a malformed entry. */
-function toRowKey(rowPrefix: string, entry: Buffer): Buffer | undefined {
+export function parseEntryId(entry: Buffer): string | undefined {
   if (!isShortString(entry)) return undefined;
   try {
     const id: unknown = JSON.parse(entry.toString('utf8'));
-    return typeof id === 'string' ? Buffer.from(rowPrefix + id) : undefined;
+    return typeof id === 'string' ? id : undefined;
   } catch {
     return undefined;
   }
+}
+
+function toRowKey(rowPrefix: string, entry: Buffer): Buffer | undefined {
+  const id = parseEntryId(entry);
+  return id === undefined ? undefined : Buffer.from(rowPrefix + id);
+}
+
+export function* listIndexStages(view: PreloadView, query: IndexQuery): Generator<readonly Buffer[]> {
+  const keys = listEntryKeys(view, query)?.slice(0, query.limit) ?? [];
+  yield [query.catalogKey, ...keys];
+  yield keys.flatMap((key) => {
+    const entry = view.find(key);
+    return (entry && toRowKey(query.rowPrefix, entry.value)) ?? [];
+  });
 }
 
 function readPage(keyspace: KeySpace, query: IndexQuery): IndexPage | undefined {
@@ -96,9 +110,9 @@ function readPage(keyspace: KeySpace, query: IndexQuery): IndexPage | undefined 
   return { catalog, next: keys[at], entries };
 }
 
-function addClockOffset(reply: Reply, aheadMs: number): Reply {
-  const [page = null, earlierMs] = isArrayReply(reply) ? reply : [];
-  return typeof earlierMs === 'number' ? [page, earlierMs + aheadMs] : reply;
+export function addClockOffset(reply: Reply, aheadMs: number): Reply {
+  const [page = null, earlierMs, ...rest] = isArrayReply(reply) ? reply : [];
+  return typeof earlierMs === 'number' ? [page, earlierMs + aheadMs, ...rest] : reply;
 }
 
 export const quoinReadIndex: CommandDefinition = defineCommand({
@@ -120,13 +134,7 @@ export const quoinReadIndex: CommandDefinition = defineCommand({
   },
   *listPreloadStages(view, args) {
     const query = parseIndexQuery(args);
-    if (query instanceof ErrorReply) return;
-    const keys = listEntryKeys(view, query)?.slice(0, query.limit) ?? [];
-    yield [query.catalogKey, ...keys];
-    yield keys.flatMap((key) => {
-      const entry = view.find(key);
-      return (entry && toRowKey(query.rowPrefix, entry.value)) ?? [];
-    });
+    if (!(query instanceof ErrorReply)) yield* listIndexStages(view, query);
   },
   execute({ keyspace }, args) {
     const query = parseIndexQuery(args);

@@ -14,6 +14,8 @@ import { LostPageError, PageCache } from './page-cache.js';
 
 /** Keys that one read adds to an incomplete tree: some milliseconds of work. */
 const ADDED_KEYS = 2000;
+/** Pages that one count reads while the tree has no ranks yet: about a millisecond of work. */
+const COUNTED_PAGES = 256;
 
 export class KeyOrder implements OrderedKeys {
   readonly #engine: Engine;
@@ -97,6 +99,18 @@ export class KeyOrder implements OrderedKeys {
   walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): boolean {
     this.advanceBuild();
     return this.isBuilt && this.attempt(() => this.tree.walk(range, isReverse, visitor));
+  }
+
+  countRange({ from, to }: KeyRange, prepares: boolean): number | undefined {
+    const { tree } = this;
+    let count: number | undefined;
+    if (this.isBuilt)
+      this.attempt(() => {
+        // The tree has every key of the engine, so it has no others if their numbers are equal.
+        if (tree.advanceCounts(prepares ? COUNTED_PAGES : 0) && tree.keyCount === this.#engine.keyCount())
+          count = Math.max(0, (to === undefined ? tree.keyCount : tree.findRank(to)) - tree.findRank(from));
+      });
+    return count;
   }
 
   finishBuild(): void {

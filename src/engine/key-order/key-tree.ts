@@ -42,6 +42,8 @@ export class KeyTree {
   #isComplete = false;
   /** Number of keys in or below each page. Undefined until the first rank query. */
   #counts: Map<number, number> | undefined;
+  /** The pages that have been counted so far, and have not changed since. Undefined unless `advanceCounts` is under way. */
+  #partialCounts: Map<number, number> | undefined;
 
   constructor(pages: Engine, cache: PageCache) {
     this.#cache = cache;
@@ -63,6 +65,7 @@ export class KeyTree {
     this.#isComplete = false;
     this.#nextNumber = ROOT + 1;
     this.#counts = undefined;
+    this.#partialCounts = undefined;
     this.#pages.save(new KeyTreePage(ROOT));
   }
 
@@ -153,7 +156,11 @@ export class KeyTree {
 
   #recount(path: readonly Step[], change: number): void {
     const counts = this.#counts;
-    if (counts === undefined) return;
+    if (counts === undefined) {
+      if (this.#partialCounts !== undefined)
+        for (const { page } of path) this.#partialCounts.delete(page.number);
+      return;
+    }
     for (const { page, location } of path) {
       counts.set(page.number, counts.get(page.number)! + change);
       if (page.childCounts !== undefined) page.childCounts[toChildIndex(location)]! += change;
@@ -172,25 +179,36 @@ export class KeyTree {
     this.#counts?.set(page.number, page.isLeaf ? page.count : sum(this.#countChildren(page), page.count));
   }
 
-  /** Counts the keys below a page for the first time. */
-  #countAll(number: number, counts: Map<number, number>): number {
-    const page = this.#pages.read(number, false);
-    let count = 0;
-    if (page.isLeaf) count = page.count;
-    else for (const child of page.children) count += this.#countAll(child, counts);
-    counts.set(number, count);
-    return count;
+  /** Counts the keys below more pages, of which it reads about `maxPages`. Returns whether rank queries are fast from now on. */
+  advanceCounts(maxPages: number): boolean {
+    if (this.#counts !== undefined || maxPages === 0) return this.#counts !== undefined;
+    // A page is entered only once it is counted, so a count that is interrupted leaves nothing wrong behind.
+    this.#partialCounts ??= new Map();
+    const counts = this.#partialCounts;
+    let pagesLeft = maxPages;
+    const countBelow = (number: number): number | undefined => {
+      const known = counts.get(number);
+      if (known !== undefined || pagesLeft-- <= 0) return known;
+      const page = this.#pages.read(number, false);
+      let count = page.isLeaf ? page.count : 0;
+      for (const child of page.isLeaf ? [] : page.children) {
+        const below = countBelow(child);
+        if (below === undefined) return undefined;
+        count += below;
+      }
+      counts.set(number, count);
+      return count;
+    };
+    if (countBelow(ROOT) === undefined) return false;
+    this.#counts = counts;
+    this.#partialCounts = undefined;
+    return true;
   }
 
   /** Number of keys. */
   get keyCount(): number {
-    if (this.#counts === undefined) {
-      // A count that is interrupted must leave nothing behind.
-      const counts = new Map<number, number>();
-      this.#countAll(ROOT, counts);
-      this.#counts = counts;
-    }
-    return this.#counts.get(ROOT)!;
+    if (this.#counts === undefined) this.advanceCounts(Number.POSITIVE_INFINITY);
+    return this.#counts!.get(ROOT)!;
   }
 
   /** Returns the number of keys before `key`, which need not exist. */
@@ -224,6 +242,7 @@ export class KeyTree {
   removeRange(range: KeyRange): void {
     this.#cache.trim();
     const root = this.#pages.read(ROOT);
+    this.#partialCounts = undefined;
     this.#cut(root, range);
     this.#saveCounted(root);
   }
@@ -356,7 +375,7 @@ export class KeyTree {
   /** Removes an empty page. The caller saves or removes the parent. */
   #removeChild(parent: KeyTreePage, index: number): void {
     const number = parent.children[index]!;
-    this.#counts?.delete(number);
+    (this.#counts ?? this.#partialCounts)?.delete(number);
     this.#pages.remove(number);
     parent.removeAll(index, index + 1);
     if (index === 0 && parent.count > 0) parent.replaceFirstKey(NOTHING);

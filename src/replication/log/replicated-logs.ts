@@ -100,10 +100,11 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     );
   }
 
-  /** Does the work of migrations that concerns all logs of a group together. */
+  /** Does the work that concerns several logs together: that of migrations, and of snapshots of tables. */
   tick(nowMs: number): void {
     this.#confirmations.tick(nowMs);
     this.#emptySlots.tick(nowMs);
+    this.copies.snapshots.tick(nowMs);
   }
 
   #sendDurableSlots(group: number, body: Buffer): void {

@@ -48,6 +48,7 @@ export interface OpenBucket {
 
 export interface OpenBucketsHost {
   readonly group: number;
+  readonly logNumber?: number | undefined;
   readonly slots: SlotSet;
   readonly engines: Pick<LogEngineProvider, 'open' | 'has'>;
   readonly control: GroupControl;
@@ -382,6 +383,7 @@ export class OpenBuckets {
     const { engines, slots, isReflected, removed, copies, feed, rollback, isTrial = false } = this.#host;
     return {
       engine: engines.open(bucket),
+      logNumber: this.#host.logNumber,
       slots,
       isReflected,
       removed,

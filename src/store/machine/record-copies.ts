@@ -25,6 +25,7 @@ import { isTruncatedKey, padKey } from '../../engine/legacy/truncated-keys.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { Engine } from '../../engine/types.js';
 import { getStoredType } from '../../types/collections/stored-value.js';
+import { PrefixSnapshots } from '../snapshots/prefix-snapshots.js';
 import { CopyTotals } from './copy-totals.js';
 
 /** A block is complete once it has grown past this. */
@@ -364,6 +365,9 @@ export class RecordCopies {
   readonly #ofSlots = new Map<number, Set<RecordWatcher>>();
   /** Whether any copy is in progress. It is checked before each write, since most of the time there is none. */
   isCopying = false;
+  readonly snapshots: PrefixSnapshots = new PrefixSnapshots((isWatching) =>
+    isWatching ? this.begin(this.snapshots) : this.end(this.snapshots),
+  );
 
   begin(copy: RecordWatcher): void {
     const { slot } = copy;

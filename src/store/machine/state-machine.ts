@@ -219,6 +219,7 @@ class StateMachine implements GroupStateMachine {
     this.incomingSlots = new IncomingSlots(this.#held);
     this.#buckets = new OpenBuckets({
       group: options.group,
+      logNumber: this.#logNumber,
       slots: this.slotTable.slots,
       engines: options.engines,
       control: this.#runner.control,

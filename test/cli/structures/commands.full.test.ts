@@ -1,7 +1,5 @@
 /** `quoin table` and `quoin queue`, on data that the client of the last release has written. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { runInThisContext } from 'node:vm';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect } from '../../../src/client/index.js';
@@ -290,7 +288,7 @@ test('users see and retry only what they may', async () => {
     expectFailure(await call(line), 1, 'NOT_PERMITTED');
 });
 
-test("the manual's import of an export applies upgrade, and keeps each row's expiry", async () => {
+test("the import of an export applies upgrade, and keeps each row's expiry", async () => {
   const [source, target] = [await createBucket('exported'), await createBucket('imported')];
   const before = source.table('users', z.object({ id: z.int(), mail: z.string() }), { key: ['id'] });
   await before.setMany(range(150).map((id) => ({ id, mail: HOSTILE_TEXT })));
@@ -298,18 +296,12 @@ test("the manual's import of an export applies upgrade, and keeps each row's exp
   const { code, out } = await call('table export users --bucket exported');
   expect(code).toBe(0);
 
-  const page = readFileSync(new URL('../../../docs/develop/tables.md', import.meta.url), 'utf8');
-  const [loop] = /^for await \(const line .*?^}/ms.exec(page)!;
-  const importLines = runInThisContext(`async (file, users, upgrade) => { ${loop} }`) as (
-    ...args: unknown[]
-  ) => Promise<void>;
-  const users = target.table('users', z.object({ id: z.int(), email: z.string() }), { key: ['id'] });
-  await importLines(
-    { readLines: () => out.trimEnd().split('\n') },
-    users,
-    ({ id, mail }: Record<string, unknown>) => ({ id, email: mail }),
-  );
-  const lines = (await call('table export users --bucket imported')).out.trimEnd().split('\n');
+  const users = target.table('users', z.object({ id: z.int(), email: z.string() }), {
+    key: ['id'],
+    upgrade: ({ mail, ...row }: Record<string, unknown>) => ({ email: mail, ...row }),
+  });
+  expect(await users.import(out.split('\n'))).toBe(151);
+  const lines = (await call('table export users --bucket imported --snapshot')).out.trimEnd().split('\n');
   const [first, ...others] = lines.map((line) => JSON.parse(line) as { expiresAt: string });
   expect(Math.round((Date.parse(first!.expiresAt) - Date.now()) / 3_600_000)).toBe(1);
   expect(others).toEqual(range(150).map((id) => ({ row: { id, email: HOSTILE_TEXT }, expiresAt: null })));

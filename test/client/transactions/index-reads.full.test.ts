@@ -49,7 +49,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
     const reads: [(table: Pick<typeof users, 'index'>) => Promise<unknown>, unknown][] = [
       [(table) => listIds(table.index('byTeam').entries({ prefix: [1], limit: 2 })), ['a', 'b']],
       [(table) => listIds(table.index('byTeam').entries({ reverse: true })), ['c', 'b', 'a']],
-      [(table) => table.index('byTeam').count({ prefix: [2] }), 0],
+      [(table) => listIds(table.index('byTeam').entries({ prefix: [2] })), []],
       [(table) => table.index('byEmail').get('b@x'), toUser('b')],
       [(table) => table.index('byEmail').get('z@x'), undefined],
     ];
@@ -158,7 +158,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
       };
       // The first use of an index samples the rows.
       expect(await listCommands(() => logIn('reader').index('byTeam').count(), 3)).toEqual([
-        READ_INDEX,
+        'quoin.count-rows',
         'quoin.range',
       ]);
       for (const name of ['someRows', 'noScan'] as const)

@@ -40,9 +40,9 @@ function printGrid(io: CliIo, { items, columns, omittedColumnCount, invalid, nex
   printNextPage(io, next);
 }
 
-async function printAllRows(io: CliIo, bucket: Bucket, name: string): Promise<void> {
+async function printAllRows(io: CliIo, bucket: Bucket, name: string, isSnapshot: boolean): Promise<void> {
   let invalidCount = 0;
-  for await (const batch of exportRows(bucket, name)) {
+  for await (const batch of exportRows(bucket, name, isSnapshot ? 'snapshot' : 'latest')) {
     for (const { key, row, expiresAt } of batch)
       if (row === undefined) {
         invalidCount++;
@@ -119,7 +119,7 @@ Examples:
       }),
     );
   withRange(addStructureSubcommand(parent, 'count', '{ count }'))
-    .description('count the rows of a table or of a range, by walking it')
+    .description('count the rows of a table or of a range')
     .addHelpText('after', '\nExamples:\n  $ quoin table count tickets --index byStatus --prefix open')
     .action((name: string, options: StructureOptions & RowRangeQuery) =>
       withBucketHandle(options, io, async (bucket) => {
@@ -131,8 +131,9 @@ Examples:
   addStructureSubcommand(parent, 'export', 'JSON lines, as without this option')
     .argument('<name>', 'the table')
     .description('print all rows as they are stored, each as a line of JSON with row and expiresAt')
+    .option('--snapshot', 'print the rows of one moment, while writes go on')
     .addHelpText('after', '\nExamples:\n  $ quoin table export tickets > tickets.jsonl')
-    .action((name: string, options: StructureOptions) =>
-      withBucketHandle(options, io, (bucket) => printAllRows(io, bucket, name)),
+    .action((name: string, options: StructureOptions & { readonly snapshot?: boolean }) =>
+      withBucketHandle(options, io, (bucket) => printAllRows(io, bucket, name, options.snapshot === true)),
     );
 }
