@@ -102,11 +102,12 @@ describe('a feed of changes', () => {
     expect(log.after(1, 101)).toBe('b');
   });
 
-  test('drops the oldest changes when they have grown too large', () => {
+  test('drops the oldest values when they have grown too large', () => {
     const log = new Log();
     for (let i = 0; i < 20; i++) log.put(`${i}`, LIMITS.maxChangeHistoryBytes / 10);
-    expect(log.after(1, 100)).toBe('gone');
-    expect(log.after(1, 112, Number.POSITIVE_INFINITY)).toBe('12 13 14 15 16 17 18 19');
+    const read = log.feed.read(BUCKET, { term: 1, version: 100 }, Number.POSITIVE_INFINITY);
+    const omitted = typeof read === 'string' ? [] : read.changes.map((one) => one.isValueOmitted === true);
+    expect([omitted.length, omitted[0], omitted.slice(12).includes(true)]).toEqual([20, true, false]);
   });
 });
 
