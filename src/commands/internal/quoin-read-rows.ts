@@ -30,7 +30,7 @@ export function parsePrefixQuery(args: readonly Buffer[]): PrefixQuery | ErrorRe
   if (key === undefined || action === undefined || name === undefined || from === undefined)
     return SYNTAX_ERROR;
   if (others.length >= LIMITS.maxSnapshotTables) return NOT_TABLES;
-  const prefixes = [key, ...others].sort(Buffer.compare);
+  const prefixes = [key, ...others].sort((one, other) => one.compare(other));
   const texts = prefixes.map((prefix) => prefix.toString('latin1'));
   if (!texts.every((text, at) => ROW_PREFIX.test(text) && text !== texts[at - 1])) return NOT_TABLES;
   return { prefixes, action, name: name.toString('latin1'), from };

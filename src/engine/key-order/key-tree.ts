@@ -42,7 +42,7 @@ export class KeyTree {
   #isComplete = false;
   /** Number of keys in or below each page. Undefined until the first rank query. */
   #counts: Map<number, number> | undefined;
-  /** The pages that have been counted so far, and have not changed since. Undefined unless `advanceCounts` is under way. */
+  /** The pages that have been counted so far, and have not changed since. Undefined unless `advanceCounts` has begun. */
   #partialCounts: Map<number, number> | undefined;
 
   constructor(pages: Engine, cache: PageCache) {
