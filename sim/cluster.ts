@@ -29,7 +29,7 @@ import { CleanStops } from './faults/clean-stops.js';
 import { MisplacedDisk } from './faults/misplaced-disk.js';
 import { Power } from './faults/power.js';
 import { rollsLogBack, takesOnlyUnsynced, withLostSegments, withRottenEntries } from './faults/rotten-log.js';
-import { NEWER_RELEASE, OLDER_RELEASE } from './faults/updates.js';
+import { chooseFirstRelease } from './faults/updates.js';
 import { CLIENT_LATENCY_MS, Gateway } from './gateway.js';
 import { eventualReplicas, startNode } from './node.js';
 import { ReplicaMonitor } from './replica-monitor.js';
@@ -154,7 +154,7 @@ export class SimulatedCluster implements ClusterGateway {
       storage,
       state: 'down',
       server: undefined,
-      release: swarm.updateEveryMs > 0 ? OLDER_RELEASE : NEWER_RELEASE,
+      release: chooseFirstRelease(swarm),
       failure: undefined,
       lives: 0,
       startedAtMs: 0,

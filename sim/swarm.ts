@@ -235,6 +235,8 @@ export interface Swarm {
   readonly replaceNodesEveryMs: number;
   /** Nodes are upgraded to a newer release and rolled back. 0: all run the same release. */
   readonly updateEveryMs: number;
+  /** With updates, the nodes begin at this level below the lowest, and are then upgraded in one stop of all. 0: they do not. */
+  readonly oldLevel: number;
   /** An operator orders failovers of primaries. */
   readonly failoverEveryMs: number;
   /** The number of nodes, counted from the last one, that only keep logs. */

@@ -240,6 +240,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     ringChangesEveryMs: random.fork('ring changes').pick([0, 500, 2000]),
     replaceNodesEveryMs: 0,
     updateEveryMs: 0,
+    oldLevel: 0,
     failoverEveryMs: 0,
     scriptRate: random.fork('scripts').pick([0, 0, 0, 0.1, 0.7]),
     logNodes: 0,

@@ -57,7 +57,7 @@ export class FaultInjectors {
     this.starvedMachines = new StarvedMachines(cluster, random.fork('starved machines'), swarm.starveEveryMs);
     this.ringMembers = new RingMembers(cluster, random.fork('ring members'), swarm.ringChangesEveryMs);
     this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
-    this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);
+    this.updates = new Updates(cluster, random.fork('updates'), swarm);
     this.memberChanges = new MemberChanges(cluster, random.fork('member changes'), swarm.exchangeEveryMs);
     this.resharding = new ReshardingOperator(cluster, random.fork('resharding'), swarm.reshardEveryMs);
     this.failovers = new FailoverOperator(cluster, random.fork('failovers'), swarm);

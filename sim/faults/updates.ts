@@ -3,6 +3,8 @@
  * requests a level increase at any time, and often rolls a node back at the moment when the level rises. A node that refuses to
  * continue with the older release gets the newer one.
  *
+ * With `oldLevel` the run begins at that level. All nodes are then killed under load, and have their first start on these directories.
+ *
  * Both releases are the current code; the older one supports one level less. In these runs `DECRBY` also belongs to the newer
  * release, and the checks here stand in for an older node that does not know it.
  */
@@ -22,6 +24,7 @@ import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
 import type { SeededRandom } from '../env/random.js';
 import { patchHidden, undoAll } from '../patch.js';
+import type { Swarm } from '../swarm.js';
 import type { CleanStops } from './clean-stops.js';
 
 const NEWER_LEVEL = HIGHEST_LEVEL;
@@ -36,6 +39,15 @@ export function createOldRelease(level: number): Release {
   return { version: 'old', lowestLevel: level, highestLevel: level };
 }
 
+type UpdateSettings = Pick<Swarm, 'updateEveryMs' | 'oldLevel'>;
+
+export function chooseFirstRelease({ updateEveryMs, oldLevel }: UpdateSettings): Release {
+  if (updateEveryMs === 0) return NEWER_RELEASE;
+  return oldLevel === 0 ? OLDER_RELEASE : createOldRelease(oldLevel);
+}
+
+/** Clients work for this long at the old level. */
+const OLD_LEVEL_MS = 1000;
 const RESTART_MEAN_MS = 50;
 /** A node that is rolled back as the level rises is often down for long enough to need a snapshot. */
 const AWAY_MEAN_MS = 1000;
@@ -61,7 +73,7 @@ interface UpdatedCluster {
 }
 
 export class Updates {
-  readonly counters = { updatedNodes: 0, nodesTakenBack: 0, raisedUnderFaults: 0 };
+  readonly counters = { updatedNodes: 0, nodesTakenBack: 0, raisedUnderFaults: 0, firstStarts: 0 };
   readonly #cluster: UpdatedCluster;
   readonly #random: SeededRandom;
   readonly #stops: SeededRandom;
@@ -71,13 +83,15 @@ export class Updates {
   /** The level of each log, as its latest leader has it. */
   readonly #logLevels = new Map<number, number>();
   #isStopped = false;
+  #isAtOldLevel: boolean;
 
-  /** `everyMs` is the mean time between two restarts; 0: all nodes run one release. */
-  constructor(cluster: UpdatedCluster, random: SeededRandom, everyMs: number) {
+  /** `updateEveryMs` is the mean time between two restarts; 0: all nodes run one release. */
+  constructor(cluster: UpdatedCluster, random: SeededRandom, { updateEveryMs, oldLevel }: UpdateSettings) {
     this.#cluster = cluster;
     this.#random = random;
     this.#stops = random.fork('clean stops');
-    this.#everyMs = everyMs;
+    this.#everyMs = updateEveryMs;
+    this.#isAtOldLevel = updateEveryMs > 0 && oldLevel > 0;
   }
 
   /** Makes `DECRBY` a newer command, and watches what nodes do with levels. Returns a function that ends this. */
@@ -94,9 +108,9 @@ export class Updates {
       () => Reflect.deleteProperty(decrby, 'level'),
       after('applyEntry', (replica, [entry]) => this.#checkEntry(replica, entry as LogEntry)),
       after('replaceState', (replica) => this.#checkState(replica, 'a snapshot')),
-      after('lead', ({ logNumber, machine }) => this.#logLevels.set(logNumber, machine.level)),
+      after('lead', (replica) => this.#checkLeader(replica)),
       patchHidden(Administration.prototype, 'raiseLevel', (_administration, args, next) => {
-        this.#levelRises();
+        if (args[0] === NEWER_LEVEL) this.#levelRises();
         return next(args);
       }),
     ]);
@@ -119,6 +133,14 @@ export class Updates {
     if (machine.level > host.level.release.highestLevel)
       this.#report(
         `${host.self} runs the older release, and has read ${source} of level ${machine.level} in log ${logNumber}`,
+      );
+  }
+
+  #checkLeader({ host: { self, level }, logNumber, machine }: DataReplica): void {
+    this.#logLevels.set(logNumber, machine.level);
+    if (level.inUse < level.release.lowestLevel)
+      this.#report(
+        `${self} leads log ${logNumber} at level ${level.inUse}, which its release does not speak`,
       );
   }
 
@@ -147,8 +169,29 @@ export class Updates {
 
   start(): void {
     if (this.#everyMs === 0) return;
+    if (this.#isAtOldLevel) this.#cluster.later(OLD_LEVEL_MS, () => this.#leaveOldLevel());
+    else this.#beginUpdates();
+  }
+
+  #beginUpdates(): void {
     this.#restartLater();
     this.#raiseLater();
+  }
+
+  /** One node often comes back late, so that a majority has to raise the level without it. */
+  #leaveOldLevel(): void {
+    if (!this.#isAtOldLevel) return;
+    this.#isAtOldLevel = false;
+    const running = this.#cluster.nodes.filter(({ state }) => state !== 'down');
+    for (const node of running) this.#cluster.kill(node, 'keep');
+    for (const node of this.#cluster.nodes) node.release = OLDER_RELEASE;
+    for (const [position, node] of running.entries())
+      this.#cluster.startLater(
+        node,
+        this.#random.exponential(position === 0 ? AWAY_MEAN_MS : RESTART_MEAN_MS),
+      );
+    this.counters.firstStarts += running.length;
+    this.#beginUpdates();
   }
 
   #restartLater(): void {
@@ -195,6 +238,7 @@ export class Updates {
 
   /** Upgrades all nodes permanently. */
   complete(): void {
+    this.#leaveOldLevel();
     this.#isStopped = true;
     if (this.#everyMs > 0) for (const node of this.#cluster.nodes) this.#restart(node, NEWER_RELEASE, 0);
   }

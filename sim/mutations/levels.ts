@@ -34,6 +34,22 @@ const UPDATED_CALMLY: Focus = {
 
 export const LEVEL_MUTATIONS: readonly Mutation[] = [
   {
+    name: 'level-stays-old',
+    sentence: 'A node serves at the level of its old directory.',
+    checker: 'levels',
+    focus: withoutSlowFaults({ ...UPDATED_CALMLY, oldLevel: 4 }),
+    nodes: 3,
+    apply: () =>
+      patchMethod(
+        NodeLevel.prototype,
+        'reach',
+        (original) =>
+          function (this: NodeLevel, source) {
+            if (source.name !== 'this release') original.call(this, source);
+          },
+      ),
+  },
+  {
     name: 'level-entry-too-early',
     sentence: 'A node proposes a command of its release before the cluster has reached its level.',
     checker: 'levels',

@@ -28,4 +28,22 @@ it.each(variants(CLUSTERS, 2))(
   },
 );
 
+const OLD_DIRECTORIES: [string, Focus][] = [
+  [
+    'level 3, with slots that move',
+    { oldLevel: 3, moveSlotsEveryMs: 300, eventualClients: 0, looseClients: 0 },
+  ],
+  ['level 2 of a ring', { oldLevel: 2, topology: 'chord' }],
+  ['level 4 with primaries', { oldLevel: 4, replication: 'primary' }],
+  ['level 4 with mencius', { oldLevel: 4, replication: 'mencius' }],
+];
+
+it.each(variants(OLD_DIRECTORIES))(
+  'the first start on directories of %s breaks no promise',
+  async (_name, focus) => {
+    for (const { faults } of await expectPromisesKept({ ...UPDATED, ...focus }, HALF_UPDATED))
+      expect(faults.firstStarts).toBeGreaterThan(0);
+  },
+);
+
 describeCatching(LEVEL_MUTATIONS);

@@ -143,6 +143,7 @@ export const SCRIPTED_RUNS: Readonly<Partial<Record<string, ScriptedRun>>> = {
     runFor(200),
   ),
   'lock-ignores-tokens': script(1, { keysTogether: true, lockClients: 6, thinkMeanMs: 20 }, runFor(3000)),
+  'level-stays-old': script(3, { updateEveryMs: 3_600_000, oldLevel: 4, counterClients: 3 }, runFor(3000)),
   'level-entry-too-early': script(3, { updateEveryMs: 300, counterClients: 6 }, runFor(1500)),
   'level-snapshot-for-older-node': script(
     3,
