@@ -1,5 +1,5 @@
 /**
- * Gives back the disk space that a cluster's only node does not need: its log, which no member will ask for, and the free pages of
+ * Frees the disk space that a cluster's only node does not need: its log, which no member will ask for, and the free pages of
  * its data file. That happens while the node is unused, and when it stops.
  *
  * The steps are a checkpoint, a compaction, reading the store back, and a second checkpoint. After that one both meta pages of the

@@ -1,7 +1,7 @@
-/** A cluster's only node gives back its log, but not before the store can stand in for it. */
+/** A cluster's only node releases its log, but not before the store can stand in for it. */
 import { expect, test } from 'vitest';
-import { computeKeyHash } from '../../src/base/slots.js';
-import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
+import { computeKeyHash } from '../../../src/base/slots.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 
 const OPTIONS: StartOptions = { buckets: [{ ...SPREAD_BUCKET, engine: 'lmdb' }] };
 const IN_BUCKET = { bucket: SPREAD_BUCKET.name };
