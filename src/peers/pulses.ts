@@ -30,7 +30,7 @@ import {
 } from './frame.js';
 
 /** This group number marks the messages of a pulse thread. */
-export const PULSE_GROUP = 1;
+const PULSE_GROUP = 1;
 /** The order is repeated, so that the thread gets renewed certificates. A thread that has failed starts again then. */
 const RENEW_AFTER_MS = 60_000;
 

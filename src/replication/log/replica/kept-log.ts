@@ -35,7 +35,7 @@ export interface KeptLogHost {
 }
 
 /** Returns whether one of the voters only keeps the log. */
-export function hasLogReplica({ voters }: Configuration, memberIds: MemberIds): boolean {
+function hasLogReplica({ voters }: Configuration, memberIds: MemberIds): boolean {
   return voters.some((member) => memberIds.isLogMember(member));
 }
 

@@ -19,7 +19,7 @@ export interface Candidate extends ShardMemberReport {
 }
 
 /** Returns how many logs a failover can do without, and still find every write that has waited for a replica. */
-export function countSpareLogs(buckets: ClusterMap['buckets']): number {
+function countSpareLogs(buckets: ClusterMap['buckets']): number {
   return Math.min(...buckets.map(replicasAwaited).filter((replicas) => replicas > 0));
 }
 
