@@ -57,7 +57,6 @@ import { EVENTUAL_MUTATIONS } from './eventual.js';
 import { EXCUSE_MUTATIONS } from './excuses.js';
 import { IDLE, withoutSlowFaults } from './focus.js';
 import { FULL_DISK_MUTATIONS } from './full-disk.js';
-import { INVARIANT_MUTATIONS } from './invariants.js';
 import { migratePastLaggingReplica } from './lagging-import.js';
 import { CHUNK_MUTATIONS } from './large-strings.js';
 import { LEVEL_MUTATIONS } from './levels.js';
@@ -81,6 +80,7 @@ import {
 } from './scenarios.js';
 import { SCRIPT_MUTATIONS } from './scripts.js';
 import { FAILOVER_MUTATIONS } from './serving/failovers.js';
+import { INVARIANT_MUTATIONS } from './serving/invariants.js';
 import { NOTICE_MUTATIONS } from './serving/notices.js';
 import { READ_ORDER_MUTATIONS } from './serving/read-order.js';
 import { SLIP_MUTATIONS } from './serving/slips.js';

@@ -1,4 +1,4 @@
-/** A node is removed from a ring just after it has joined, while requests for its admission are still under way. */
+/** A node is removed from a ring just after it has joined, while requests for its admission are still in flight. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Administration } from '../../../src/topology/managed/administration.js';
 import { Formation } from '../../../src/topology/managed/formation.js';

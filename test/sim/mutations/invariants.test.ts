@@ -1,4 +1,4 @@
-import { INVARIANT_MUTATIONS } from '../../../sim/mutations/invariants.js';
+import { INVARIANT_MUTATIONS } from '../../../sim/mutations/serving/invariants.js';
 import { describeCatching } from '../planted-bugs.js';
 
 describeCatching(INVARIANT_MUTATIONS);

@@ -1,10 +1,10 @@
 /** Planted bugs that `Replica.checkInvariants` finds in the step in which they act, although no client need ever notice them. */
-import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import { LogVersions } from '../../src/store/machine/log-versions.js';
-import { patchMethod } from '../patch.js';
-import { IDLE } from './focus.js';
-import type { Mutation } from './mutation.js';
-import { isolateEach, runFor } from './scenarios.js';
+import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import { LogVersions } from '../../../src/store/machine/log-versions.js';
+import { patchMethod } from '../../patch.js';
+import { IDLE } from '../focus.js';
+import type { Mutation } from '../mutation.js';
+import { isolateEach, runFor } from '../scenarios.js';
 
 export const INVARIANT_MUTATIONS: readonly Mutation[] = [
   {
