@@ -184,5 +184,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: There are so many queues that some with jobs may have no metrics and no alerts
+          summary: The number of queues exceeds a limit, so some with jobs may have no metrics and no alerts
           runbook: docs/operate/monitoring.md#quoinqueuesunwatched

@@ -265,7 +265,7 @@ export const ALERTS: readonly Alert[] = [
     severity: 'warning',
     query: 'max by (job) (quoin_queue_metrics_truncated unless on (job, node) quoin_ready == 0) > 0',
     for: '15m',
-    summary: 'There are so many queues that some with jobs may have no metrics and no alerts',
+    summary: 'The number of queues exceeds a limit, so some with jobs may have no metrics and no alerts',
     example: { series: { [`quoin_queue_metrics_truncated{${OF_NODE}}`]: '1x120' }, labels: JOB },
   },
 ];

@@ -96,7 +96,7 @@ export async function measureQueueProgress(jobs: JobStore, counts: JobCounts): P
   };
 }
 
-/** Returns what somebody must look at, the worst first. A queue without a problem is healthy. */
+/** Returns what an operator must look at, the worst first. A queue without a problem is healthy. */
 export function listQueueProblems(queue: JobCounts & QueueProgress): QueueProblem[] {
   const { running, dead, oldestDueMs, expiredLeases, refused } = queue;
   const isBusy = running > expiredLeases;

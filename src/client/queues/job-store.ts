@@ -153,6 +153,11 @@ export class JobStore {
     }
   }
 
+  /** Saves `append` a read. An id without a record has a position only if other code has deleted that record. */
+  assumeNoPosition(buffer: TransactionBuffer, id: string): void {
+    this.#assumeAbsent(buffer, `link:${id}`);
+  }
+
   /** Adds a job to the ordered lane. One that replaces a job of the same key keeps its position. */
   async append(buffer: TransactionBuffer, id: string, raw: string, orderKey: string): Promise<void> {
     invariant(this.#order !== undefined, 'only the ordered lane has keys');
@@ -369,7 +374,7 @@ export class JobStore {
     return (await buffer.has(otherLane.toKey(`job:${id}`))) ? otherLane : undefined;
   }
 
-  /** The other lane has jobs only while the option changes, so a first run saves the read, and leaves the check to its commit. */
+  /** For a key that hardly ever exists, such as one of the other lane, a first run leaves the check to its commit. */
   #assumeAbsent(buffer: TransactionBuffer, part: LanePart): void {
     if (buffer.isFirstRun) buffer.assume(this.toKey(part), undefined);
   }

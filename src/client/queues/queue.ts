@@ -141,6 +141,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
           checkRepeatedJob(this.name, earlier, { id, raw, delayMs }, this.#jobs.bucket.clock.wallMs());
         return undefined;
       }
+      if (orderKey !== undefined && replaces !== true) this.#jobs.assumeNoPosition(buffer, id);
       if (orderKey !== undefined) await this.#jobs.append(buffer, id, raw, orderKey);
       else this.#jobs.schedule(buffer, id, { raw, attempts: 0 }, delayMs, delayMs === 0 ? {} : { delayMs });
       return id;

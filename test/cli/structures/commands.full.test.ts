@@ -240,11 +240,11 @@ test('the number of reads does not grow with rows and jobs', async () => {
   onTestFinished(() => void vi.restoreAllMocks());
   for (const [line, maxReads, maxListedKeys] of [
     ['table list', 3, 400],
-    ['queue list', 6, 400],
+    ['queue list', 7, 400],
     ['table rows rows --limit 10', 2, 11],
     // The first use of an index samples 100 rows.
     ['table rows rows --limit 10 --index byId --reverse', 15, 111],
-    ['queue dead jobs --limit 10 --after 1400', 11, 0],
+    ['queue dead jobs --limit 10 --after 1400', 12, 0],
   ] as const) {
     vi.clearAllMocks();
     await readJson(`${line} --bucket large`);

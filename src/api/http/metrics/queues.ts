@@ -55,7 +55,7 @@ export const QUEUE_METRICS: readonly Metric<QueueReport>[] = [
   {
     name: 'quoin_queue_metrics_truncated',
     type: 'gauge',
-    help: '1 if there are so many queues that one with jobs may have no metrics',
+    help: '1 if the number of queues exceeds a limit, so that one with jobs may have no metrics',
     read: ({ isTruncated }) => Number(isTruncated),
   },
 ];

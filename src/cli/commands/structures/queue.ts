@@ -49,20 +49,17 @@ function printJobs(name: string, options: StructureOptions & JobQuery, io: CliIo
       printJson(io, { jobs: items, next: next ?? null });
       return;
     }
+    const hasErrors = items.some(({ error }) => error !== undefined);
+    const header = ['id', 'state', 'due', 'attempts', 'value', ...(hasErrors ? ['error'] : [])];
     const cells = items.map(({ id, state, dueAt, attempts, raw, error }) => [
       id,
       state,
       dueAt?.toJSON() ?? '-',
       attempts,
       truncateCell(raw),
-      truncateCell(error ?? '-', MAX_ERROR_LENGTH),
+      ...(hasErrors ? [truncateCell(error ?? '-', MAX_ERROR_LENGTH)] : []),
     ]);
-    printLine(
-      io.stdout,
-      items.length === 0
-        ? 'No jobs.'
-        : formatTable(['id', 'state', 'due', 'attempts', 'value', 'error'], cells),
-    );
+    printLine(io.stdout, items.length === 0 ? 'No jobs.' : formatTable(header, cells));
     printNextPage(io, next);
   });
 }
