@@ -3,8 +3,9 @@
  * Each line of its input is `setUp LOAD SECONDS`, `run LOAD SECONDS` or `close`. The first two get one line of JSON in reply.
  */
 import { createInterface } from 'node:readline';
-import type { open } from '../src/index.js';
+import type * as quoin from '../src/index.js';
 import { openBullMq } from './application/bullmq-loads.js';
+import { createQuoinListLoads } from './application/list-loads.js';
 import { type ApplicationLoad, prepareQuoinLoads } from './application/loads.js';
 import { openSqlite } from './application/sqlite-loads.js';
 import { createQuoinTableLoads } from './application/whole-table-loads.js';
@@ -17,8 +18,13 @@ interface OpenLibrary {
 async function openLibrary(library: string, location: string): Promise<OpenLibrary> {
   if (library === 'sqlite') return openSqlite(location);
   if (library === 'bullmq') return openBullMq(Number(location));
-  const store = await ((await import(library)) as { open: typeof open }).open(location);
-  const loads = { ...(await prepareQuoinLoads(store.bucket())), ...createQuoinTableLoads(store.bucket()) };
+  const build = (await import(library)) as typeof quoin;
+  const store = await build.open(location);
+  const loads = {
+    ...(await prepareQuoinLoads(store.bucket())),
+    ...createQuoinTableLoads(store.bucket()),
+    ...createQuoinListLoads(store.bucket(), build),
+  };
   return { loads, close: () => Promise.resolve(store.close()) };
 }
 

@@ -8,10 +8,11 @@ import { ROOT } from '../support/checkout.js';
 import { type RunningProcess, startProcess } from '../support/processes.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
+import type { ListLoadName } from './list-loads.js';
 import type { ApplicationLoadName } from './loads.js';
 import type { WholeTableLoadName } from './whole-table-loads.js';
 
-type LoadName = ApplicationLoadName | WholeTableLoadName;
+type LoadName = ApplicationLoadName | WholeTableLoadName | ListLoadName;
 
 const PROGRAM = join(ROOT, 'dist', 'bench', 'application-main.js');
 const START_TIMEOUT_MS = 240_000;
@@ -25,7 +26,8 @@ const READS: readonly LoadName[] = [
   'page',
   'loop',
   ...(['small', 'large'] as const).flatMap(
-    (size) => [`count-${size}`, `count-index-${size}`, `snapshot-${size}`] as const,
+    (size) =>
+      [`count-${size}`, `count-index-${size}`, `snapshot-${size}`, `tag-${size}`, `feed-${size}`] as const,
   ),
 ];
 

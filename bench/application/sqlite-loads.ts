@@ -2,6 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { createSqliteListLoads } from './list-loads.js';
 import {
   BULK_ROWS,
   CALLERS,
@@ -50,6 +51,7 @@ export function openSqlite(directory: string) {
     insertPair.run({ key: `user:${count}`, value: JSON.stringify(toUser(count)) });
   const loads = {
     ...createSqliteTableLoads(database),
+    ...createSqliteListLoads(database),
     'get-1': repeatCall(1, (count) => checkFound(selectValue.get(`user:${count % BULK_ROWS}`) !== undefined)),
     'row-1': repeatCall(1, getRow),
     row: repeatCall(CALLERS, getRow),

@@ -12,6 +12,7 @@ import {
   startOnDirectory,
   toContender,
 } from './application-process.js';
+import { LIST_LOADS } from './list-loads.js';
 import { BULK_ROWS, CALLERS, IMPORTED_ROWS, PAGE_ROWS, STORED_ROWS, TEAMS } from './loads.js';
 import { IMPORT_LINES, TABLE_ROWS } from './whole-table-loads.js';
 
@@ -27,6 +28,7 @@ const LOADS = {
   [`insert, ${CALLERS} callers`]: 'insert',
   [`${BULK_ROWS} inserts in a transaction`]: 'bulk',
   [`setMany of ${IMPORTED_ROWS.toLocaleString('en-US')} new rows, per row`]: 'set-many',
+  ...LIST_LOADS,
   ...Object.fromEntries(
     (['small', 'large'] as const).flatMap((size) => {
       const counts = [TABLE_ROWS[size], TABLE_ROWS[size] / TEAMS, IMPORT_LINES[size]];
