@@ -36,6 +36,7 @@ import { quoinDelete } from './internal/quoin-delete.js';
 import { quoinGet } from './internal/quoin-get.js';
 import { quoinList } from './internal/quoin-list.js';
 import { quoinLock } from './internal/quoin-lock.js';
+import { quoinMergeIndex } from './internal/quoin-merge-index.js';
 import { quoinPlace } from './internal/quoin-place.js';
 import { quoinPut } from './internal/quoin-put.js';
 import { quoinRange } from './internal/quoin-range.js';
@@ -211,6 +212,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinReadIndex,
   quoinCountRows,
   quoinReadRows,
+  quoinMergeIndex,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

@@ -191,6 +191,7 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
     'quoin.count-keys': () => [],
     'quoin.digest': () => [],
     'quoin.read-index': () => ['table:t:index:i:sa#'],
+    'quoin.merge-index': () => ['table:t:index:i:', 'up', '1', 'table:t:index:i:sa#', '', ''],
     'quoin.count-rows': () => ['table:t:row:', '', ''],
     'quoin.read-rows': () => ['table:t:row:', 'latest', '', ''],
     'quoin.check-range': (pick) => [key(pick), key(pick), '0'],

@@ -312,6 +312,9 @@ async function mergeRanges(tour: Tour): Promise<void> {
   const first = await byAuthor.page({ where, reverse: true, limit: 2 });
   const last = await byAuthor.page({ where, reverse: true, after: first.next });
   tour.expect('the pages of a feed', [first, last].map(toPostIds), [[4, 2], [1]]);
+  // A node merges a page, and the client a loop.
+  const rows = await collectValues(byAuthor.entries({ where }));
+  tour.expect('the loop over a feed', toPostIds({ rows }), [1, 2, 4]);
   tour.expect('a page with an offset', toPostIds(await byAuthor.page({ where, offset: 1 })), [2, 4]);
   const counts = [
     await byAuthor.count({ where }),

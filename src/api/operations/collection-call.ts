@@ -2,7 +2,7 @@
  * A command on a hash, list, set, sorted set or stream, in Redis syntax. The typed handles of `quoin/client` and of embedded
  * nodes send all their methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
  * A transaction also sends `QUOIN.VERSION key` this way, before it reads a collection.
- * A worker sends `QUOIN.TAKE-JOBS`, and a table `QUOIN.READ-INDEX`, `QUOIN.COUNT-ROWS` and `QUOIN.READ-ROWS`.
+ * A worker sends `QUOIN.TAKE-JOBS`, and a table `QUOIN.READ-INDEX`, `QUOIN.MERGE-INDEX`, `QUOIN.COUNT-ROWS` and `QUOIN.READ-ROWS`.
  */
 
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
@@ -12,6 +12,7 @@ import { checkArity } from '../../commands/arity.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
 import type { CommandDefinition } from '../../commands/definition.js';
 import { parseCountQuery, quoinCountRows } from '../../commands/internal/quoin-count-rows.js';
+import { quoinMergeIndex, toCoveringArguments } from '../../commands/internal/quoin-merge-index.js';
 import { parseIndexQuery, quoinReadIndex } from '../../commands/internal/quoin-read-index.js';
 import { parsePrefixQuery, quoinReadRows } from '../../commands/internal/quoin-read-rows.js';
 import { quoinVersion } from '../../commands/internal/quoin-version.js';
@@ -45,7 +46,14 @@ import {
 
 const CATEGORIES: ReadonlySet<string> = new Set(['hash', 'list', 'set', 'sorted-set', 'stream']);
 /** The internal commands that a call may carry. */
-const CARRIED = new Set([quoinTakeJobs, quoinVersion, quoinReadIndex, quoinCountRows, quoinReadRows]);
+const CARRIED = new Set([
+  quoinTakeJobs,
+  quoinVersion,
+  quoinReadIndex,
+  quoinMergeIndex,
+  quoinCountRows,
+  quoinReadRows,
+]);
 /** No command has a longer name. */
 const LONGEST_NAME_BYTES = 64;
 
@@ -177,6 +185,8 @@ export function authorizeCollectionCall(
   else if (call.definition === quoinTakeJobs) checkWorkerRights(access, caller, target.bucket.name, call.key);
   else if (call.definition === quoinReadIndex)
     checkIndexRights(access, caller, target.bucket.name, call.args);
+  else if (call.definition === quoinMergeIndex)
+    checkIndexRights(access, caller, target.bucket.name, toCoveringArguments(call.args));
   else if (call.definition === quoinCountRows)
     checkCountRights(access, caller, target.bucket.name, call.args);
   else if (call.definition === quoinReadRows) checkRowRights(access, caller, target.bucket.name, call.args);

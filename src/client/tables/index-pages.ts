@@ -76,7 +76,14 @@ export class OptionalCommand {
   }
 }
 
+/** The first page of several ranges, and the positions of those that have no keys. */
+export interface MergedPage {
+  readonly page: IndexPage;
+  readonly empty: readonly number[];
+}
+
 export class IndexPageFetcher {
+  readonly #mergeCommand = new OptionalCommand('QUOIN.MERGE-INDEX');
   readonly #command = new OptionalCommand('QUOIN.READ-INDEX');
 
   /** Resolves to undefined if the caller has to read key by key. */
@@ -86,6 +93,25 @@ export class IndexPageFetcher {
     signal: AbortSignal | undefined,
   ): Promise<IndexPage | undefined> {
     return this.#fetch(runner, [Buffer.from(key)], signal);
+  }
+
+  /** The scans share their direction, limit and signal. Resolves to undefined if the caller has to merge them. */
+  async fetchMerged(
+    runner: IndexPageRunner,
+    base: string,
+    scans: readonly TableScan[],
+  ): Promise<MergedPage | undefined> {
+    const { isReverse, limit, signal } = scans[0]!;
+    const args: Buffer[] = [base, isReverse ? 'down' : 'up', String(limit)].map((arg) => Buffer.from(arg));
+    for (const { prefix, range } of scans)
+      args.push(Buffer.from(prefix), range.from, range.to ?? Buffer.alloc(0));
+    const reply = await this.#mergeCommand.run(runner, args, signal);
+    return (
+      reply && {
+        page: decodePageReply(reply),
+        empty: decodeListReply(reply[2] ?? null).map((at) => decodeIntegerReply(at)),
+      }
+    );
   }
 
   /** Yields the pages of a range. The last item may instead be the rest of the scan, which the caller has to read key by key. */

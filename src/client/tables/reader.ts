@@ -1,6 +1,8 @@
 /** Reads rows by their key or through an index, inside or outside a transaction. */
+import type { IndexPage } from '../../base/encoding/index-page.js';
 import { QuoinError } from '../../base/errors.js';
-import { findRangePrefix, isEmptyRange } from '../../base/key-range.js';
+import { findRangePrefix, isEmptyRange, isInRange } from '../../base/key-range.js';
+import { LIMITS } from '../../base/limits.js';
 import { checkBucketOptions, checkCallback, checkLimit } from '../bucket/arguments.js';
 import type { CallOptions } from '../bucket/inputs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
@@ -11,7 +13,7 @@ import { type FoundRow, IndexFollower } from './indexes/follower.js';
 import { IndexLoop } from './indexes/open-loops.js';
 import { type DeclaredIndex, type TableLayout, tryParseFields } from './layout.js';
 import { mergeRanges } from './lookups/merge.js';
-import { RowSelection } from './lookups/selection.js';
+import { RowSelection, type SelectedRange } from './lookups/selection.js';
 import type { TableParts } from './parts.js';
 import { parseOffset, type RowRange, type UncheckedRowRange } from './range.js';
 import type { RowFormat } from './row-format.js';
@@ -255,13 +257,56 @@ export class TableReader {
         `isNull() needs an index, because the field ${nullField} of the primary key of table '${name}' is never null`,
       );
     const query = { index, selection, purpose };
-    const ranges = selection.ranges.map(({ range, options: own }) =>
-      range.bounds.length === 0 ? this.#listPages(query, range) : this.#listChecked(query, range, own),
-    );
-    let pages = selection.isMerged ? mergeRanges(selection, ranges) : ranges[0]!;
+    let pages = selection.isMerged ? this.#listMerged(query) : this.#listRange(query, selection.ranges[0]!);
     if (selection.isMerged && this.#source.isTransaction) pages = this.#refreshRows(index, pages);
     if (index !== undefined) pages = this.#omitRepeats(index, selection, pages);
     return { pages, base, selection, limit: scan.limit };
+  }
+
+  #listRange(query: RowQuery, { range, options }: SelectedRange): AsyncIterable<FoundRow[]> {
+    return range.bounds.length === 0
+      ? this.#listPages(query, range)
+      : this.#listChecked(query, range, options);
+  }
+
+  /** A node merges the first page, which saves a read for each range. */
+  async *#listMerged(query: RowQuery): AsyncIterable<FoundRow[]> {
+    const { index, selection } = query;
+    let { ranges } = selection;
+    const page = await this.#fetchMergedPage(query);
+    if (index !== undefined && page !== undefined) {
+      const { first } = selection;
+      await this.#parts.staleRows.checkFirstUse(index, first.scan.signal);
+      for await (const rows of this.#follower.matchPage(index, page, first))
+        yield first.nullField === undefined ? rows : await this.#omitStaleNulls(index, first, rows);
+      if (page.next === undefined) return;
+      const last = page.entries.at(-1);
+      if (last !== undefined) ranges = selection.listRest(last.key);
+    }
+    yield* mergeRanges(
+      selection,
+      ranges.map((range) => this.#listRange(query, range)),
+    );
+  }
+
+  /** It makes the checks of `#listChecked`, and resolves to undefined also if the schema would convert a value. */
+  async #fetchMergedPage({ index, selection, purpose }: RowQuery): Promise<IndexPage | undefined> {
+    const { base, ranges, first } = selection;
+    const { limit, signal } = first.scan;
+    if (index === undefined || purpose !== 'read' || ranges.length < 2 || limit > LIMITS.maxMergedPageRows)
+      return undefined;
+    const merged = await this.#source.followMerged?.(
+      base,
+      ranges.map(({ range }) => range.scan),
+    );
+    if (merged === undefined) return undefined;
+    const { boundTypes, misses } = this.#parts;
+    const toLookup = ({ range }: SelectedRange) => ({ base, bounds: range.bounds, signal });
+    const key = merged.page.entries[0]?.key;
+    const found = key && ranges.find(({ range }) => isInRange(range.whole, key));
+    if (found !== undefined) await boundTypes.rejectMismatch(toLookup(found), key);
+    const conversions = await Promise.all(merged.empty.map((at) => misses.resolve(toLookup(ranges[at]!))));
+    return conversions.every((converted) => converted === undefined) ? merged.page : undefined;
   }
 
   /** A merge reads ahead in each range, and the loop may have written those rows since. */

@@ -12,7 +12,7 @@ import type { TransactionBuffer } from '../transactions/buffer.js';
 import { readTransactionRange } from '../transactions/ranges.js';
 import type { StructureBucket } from '../transactions/structures.js';
 import type { TransactionEntry, TransactionKeyedEntry } from '../transactions/types.js';
-import { INDEX_BATCH_ROWS, IndexPageFetcher, type TableScan } from './index-pages.js';
+import { INDEX_BATCH_ROWS, IndexPageFetcher, type MergedPage, type TableScan } from './index-pages.js';
 import { parseIndexEntry, type TableLayout } from './layout.js';
 
 /** A loop may end after a few entries, so it reads further ahead as it goes on. */
@@ -31,6 +31,8 @@ export interface RowSource {
   followEntry(key: string, signal: AbortSignal | undefined): Promise<IndexPage | undefined>;
   /** Yields pages with their rows, or entries whose rows the caller has to `read`. A count needs `bounded` to judge nulls. */
   followRange(scan: TableScan, bounded?: { readonly to: number }): AsyncIterable<IndexPage | ListedEntries>;
+  /** Only the bucket has this. It resolves to undefined if the caller has to follow each range. */
+  followMerged?(base: string, scans: readonly TableScan[]): Promise<MergedPage | undefined>;
 }
 
 function toListing({ range, isReverse, limit, pageRows, signal }: TableScan) {
@@ -79,6 +81,11 @@ export class BucketRowSource implements RowSource {
   followEntry(key: string, signal: AbortSignal | undefined): Promise<IndexPage | undefined> {
     this.#bucket.rejectOuterCall();
     return this.#pages.fetchEntry(this.#bucket, key, signal);
+  }
+
+  followMerged(base: string, scans: readonly TableScan[]): Promise<MergedPage | undefined> {
+    this.#bucket.rejectOuterCall();
+    return this.#pages.fetchMerged(this.#bucket, base, scans);
   }
 
   async *followRange(scan: TableScan): AsyncIterable<IndexPage | ListedEntries> {

@@ -77,8 +77,12 @@ function toRowKey(rowPrefix: string, entry: Buffer): Buffer | undefined {
   return id === undefined ? undefined : Buffer.from(rowPrefix + id);
 }
 
-export function* listIndexStages(view: PreloadView, query: IndexQuery): Generator<readonly Buffer[]> {
-  const keys = listEntryKeys(view, query)?.slice(0, query.limit) ?? [];
+export function* listIndexStages(
+  view: PreloadView,
+  query: IndexQuery,
+  listed = listEntryKeys(view, query),
+): Generator<readonly Buffer[]> {
+  const keys = listed?.slice(0, query.limit) ?? [];
   yield [query.catalogKey, ...keys];
   yield keys.flatMap((key) => {
     const entry = view.find(key);
@@ -86,9 +90,12 @@ export function* listIndexStages(view: PreloadView, query: IndexQuery): Generato
   });
 }
 
-function readPage(keyspace: KeySpace, query: IndexQuery): IndexPage | undefined {
-  const keys = keyspace.keyMapping?.areTogether === true ? listEntryKeys(keyspace, query) : undefined;
-  if (keys === undefined) return undefined;
+/** `keys` has one key more than the limit if the range goes on. */
+export function readIndexPage(
+  keyspace: KeySpace,
+  query: IndexQuery,
+  keys: readonly Buffer[],
+): IndexPage | undefined {
   const catalog = keyspace.find(query.catalogKey);
   if (catalog !== undefined && !isShortString(catalog.value)) return undefined;
   const entries: FollowedEntry[] = [];
@@ -139,7 +146,8 @@ export const quoinReadIndex: CommandDefinition = defineCommand({
   execute({ keyspace }, args) {
     const query = parseIndexQuery(args);
     if (query instanceof ErrorReply) return query;
-    const page = readPage(keyspace, query);
+    const keys = keyspace.keyMapping?.areTogether === true ? listEntryKeys(keyspace, query) : undefined;
+    const page = keys && readIndexPage(keyspace, query, keys);
     return page === undefined ? null : [encodeIndexPage(page), 0];
   },
 });

@@ -1,6 +1,7 @@
 /** Lists of values, offsets, filters, and deletes by an index. `model.test.ts` compares their results at large. */
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
+import type { BucketHandle } from '../../../src/client/bucket/bucket-handle.js';
 import { type Bucket, isNull, oneOf, range } from '../../../src/client/index.js';
 import { TableWriter } from '../../../src/client/tables/writer.js';
 import { beforeEachWithBucket, collect } from '../transactions/setup.js';
@@ -9,7 +10,7 @@ const Post = z.object({ id: z.int(), author: z.string().toLowerCase(), at: z.int
 const AUTHORS = ['ada', 'bob', 'eve'];
 
 let bucket: Bucket;
-beforeEachWithBucket('an embedded node', (fresh) => {
+const store = beforeEachWithBucket('an embedded node', (fresh) => {
   bucket = fresh;
 });
 
@@ -30,6 +31,30 @@ test('a position stays valid when the list changes between two pages', async () 
     [8, 6, 5],
     [4, 3, 1],
   ]);
+});
+
+test('a page of many values takes one command, and one for each value below level 6', async () => {
+  const where = { author: oneOf([...AUTHORS, 'max']) };
+  const read = async () => toIds(await posts.index('byAuthor').page({ where, limit: 4 }));
+  const spy = vi.spyOn(store, 'execute');
+  const { level } = store.machine;
+  onTestFinished(() => {
+    spy.mockRestore();
+    store.machine.level = level;
+  });
+  expect(await read()).toEqual([0, 1, 2, 3]);
+  expect(spy.mock.calls.map(([{ definition }]) => definition.name)).toEqual(['quoin.merge-index']);
+  store.machine.level = 5;
+  expect(await read()).toEqual([0, 1, 2, 3]);
+});
+
+test.each([
+  ['table:posts:index:other:', '', ''],
+  ['table:posts:index:byAuthor:', '', '', 'extra'],
+])('a node rejects the merge of the range %j', async (...range) => {
+  const args = ['table:posts:index:byAuthor:', 'up', '1', ...range].map((arg) => Buffer.from(arg));
+  const command = { name: 'QUOIN.MERGE-INDEX', key: args[0]!, args, isWrite: false };
+  await expect((bucket as BucketHandle).runCommand(command, {})).rejects.toThrow('syntax');
 });
 
 test('values that the schema converts alike select their rows once', async () => {

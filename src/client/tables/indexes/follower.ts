@@ -81,12 +81,12 @@ export class IndexFollower {
 
   async *followRange(index: DeclaredIndex, range: RowRange): AsyncIterable<FoundRow[]> {
     for await (const part of this.#source.followRange(range.scan, range.bounded))
-      if ('entries' in part) yield* this.#matchPage(index, part, range);
+      if ('entries' in part) yield* this.matchPage(index, part, range);
       else if (this.#source.isTransaction) yield* this.#followEach(index, part, range);
       else yield* this.#followInBatches(index, part, range);
   }
 
-  async *#matchPage(
+  async *matchPage(
     index: DeclaredIndex,
     { catalog, entries }: IndexPage,
     range: RowRange,

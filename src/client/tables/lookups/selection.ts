@@ -96,6 +96,16 @@ export class RowSelection {
     return range;
   }
 
+  /** Returns what is left of the ranges after a key. */
+  listRest(key: Buffer): SelectedRange[] {
+    const after = key.toString('hex', this.base.length);
+    return this.ranges.map(({ range, options }) => {
+      const rest = { ...options, after };
+      const { scan } = parseRowRange(this.base, this.#fields, rest, undefined, true);
+      return { range: { ...range, scan: { ...range.scan, range: scan.range } }, options: rest };
+    });
+  }
+
   /** Returns text that sorts as the keys do in a forward read. */
   rank(key: Buffer): string {
     const [head, rest] = this.#split(key);
