@@ -121,7 +121,8 @@ describe('names', () => {
       if (path.startsWith('src/')) exported.push(...listExportedNames(source));
     }
     expect(exported).toContain('Router');
-    expect({ poor, twice: findFrequent(exported, 1) }).toEqual({ poor: [], twice: [] });
+    // One `oneOf` is public, and the frozen descriptions of the levels spell out the other, which is a codec.
+    expect({ poor, twice: findFrequent(exported, 1) }).toEqual({ poor: [], twice: ['oneOf'] });
   });
 
   test('are reported with what to write instead, except for serialized fields', () => {

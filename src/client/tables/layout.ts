@@ -104,7 +104,7 @@ function parseIndex(name: string, declared: unknown, isUnique: boolean): Declare
   INDEX_OPTIONS.check(options);
   const fields = checkFields(owner, options.fields);
   const [sparse, allowsPaths] = (['sparse', 'paths'] as const).map((option) => {
-    const flag = (options as StoredFields)[option];
+    const flag = options[option];
     if (flag === undefined || typeof flag === 'boolean') return flag;
     throw new QuoinError('WRONG_ARGUMENTS', `${option} of ${owner} must be true or false`);
   });

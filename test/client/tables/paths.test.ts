@@ -213,7 +213,8 @@ test('the types know the paths of a row and their values', () => {
   expectTypeOf<'parent.children[].parent.name'>().toExtend<FieldPathName<Tree>>();
   expectTypeOf<'children[].children[].name'>().not.toExtend<FieldPathName<Tree>>();
   const people = declare();
-  expectTypeOf(people.index('byEmail').get).parameter(0).toEqualTypeOf<string | readonly [string]>();
+  const byEmail = people.index('byEmail');
+  expectTypeOf<Parameters<typeof byEmail.get>[0]>().toEqualTypeOf<string | readonly [string]>();
   const callWrongly = () => [
     // @ts-expect-error: the list form takes no path.
     bucket.table('people', Person, { key, indexes: { by: ['address.city'] } }),

@@ -136,7 +136,8 @@ test.each(['service', 'bank'])('the %s compiles, and its tests pass', async (exa
   });
   expect([await end(compiler), compiler.output()]).toEqual([0, '']);
   const program = await runNode([...TSX, '--test-reporter=tap', 'test.ts'], { directory });
-  expect([await end(program), program.output()]).toEqual([0, expect.stringContaining('# pass 3')]);
+  const passed = `# pass ${example === 'bank' ? 4 : 3}`;
+  expect([await end(program), program.output()]).toEqual([0, expect.stringContaining(passed)]);
 });
 
 // `embedded-lifecycle.test.ts` and `test/node/membership/leave.test.ts` prove each of these steps alone.

@@ -59,7 +59,7 @@ export class RowSelection {
   readonly first: RowRange;
   readonly #fields: readonly string[];
   readonly #rangeCount: number;
-  /** Those that were read with converted values are among them. */
+  /** Ranges that were read with converted values are among them. */
   readonly #opened = new Map<string, RowRange>();
   #byHead: Map<string, RowRange> | undefined;
 
