@@ -7,6 +7,7 @@ import type * as quoin from '../src/index.js';
 import { openBullMq } from './application/bullmq-loads.js';
 import { createQuoinListLoads } from './application/list-loads.js';
 import { type ApplicationLoad, prepareQuoinLoads } from './application/loads.js';
+import { createOrderedJobLoads } from './application/ordered-job-loads.js';
 import { openSqlite } from './application/sqlite-loads.js';
 import { createQuoinTableLoads } from './application/whole-table-loads.js';
 
@@ -24,6 +25,7 @@ async function openLibrary(library: string, location: string): Promise<OpenLibra
     ...(await prepareQuoinLoads(store.bucket())),
     ...createQuoinTableLoads(store.bucket()),
     ...createQuoinListLoads(store.bucket(), build),
+    ...createOrderedJobLoads(store.bucket()),
   };
   return { loads, close: () => Promise.resolve(store.close()) };
 }

@@ -12,7 +12,7 @@ import type { ListLoadName } from './list-loads.js';
 import type { ApplicationLoadName } from './loads.js';
 import type { WholeTableLoadName } from './whole-table-loads.js';
 
-type LoadName = ApplicationLoadName | WholeTableLoadName | ListLoadName;
+type LoadName = ApplicationLoadName | WholeTableLoadName | ListLoadName | `ordered-${string}`;
 
 const PROGRAM = join(ROOT, 'dist', 'bench', 'application-main.js');
 const START_TIMEOUT_MS = 240_000;

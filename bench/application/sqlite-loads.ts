@@ -15,6 +15,7 @@ import {
   TEAMS,
   toUser,
 } from './loads.js';
+import { createSqliteOrderedJobLoads } from './ordered-job-loads.js';
 import { createSqliteTableLoads } from './whole-table-loads.js';
 
 export function openSqlite(directory: string) {
@@ -52,6 +53,7 @@ export function openSqlite(directory: string) {
   const loads = {
     ...createSqliteTableLoads(database),
     ...createSqliteListLoads(database),
+    ...createSqliteOrderedJobLoads(database),
     'get-1': repeatCall(1, (count) => checkFound(selectValue.get(`user:${count % BULK_ROWS}`) !== undefined)),
     'row-1': repeatCall(1, getRow),
     row: repeatCall(CALLERS, getRow),

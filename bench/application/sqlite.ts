@@ -14,6 +14,7 @@ import {
 } from './application-process.js';
 import { LIST_LOADS } from './list-loads.js';
 import { BULK_ROWS, CALLERS, IMPORTED_ROWS, PAGE_ROWS, STORED_ROWS, TEAMS } from './loads.js';
+import { ORDERED_JOB_LOADS } from './ordered-job-loads.js';
 import { IMPORT_LINES, TABLE_ROWS } from './whole-table-loads.js';
 
 const LIBRARIES = { quoin: findPackageEntry(QUOIN), sqlite: 'sqlite' };
@@ -41,6 +42,7 @@ const LOADS = {
       ] as const;
     }),
   ),
+  ...ORDERED_JOB_LOADS,
 } as const;
 
 export interface SqliteFigures extends ComparedRates {
