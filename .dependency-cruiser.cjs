@@ -43,8 +43,8 @@ const PUBLIC_FILES = {
   security: 'authority credentials enrolment expired-certificate issue join-token node-names node-tls pem',
   wal: 'end-marker format manifest merge-segments rebuild salvage salvaged-group types write-ahead-log',
   engine: `
-    checksum engine-host engines record scan-part types disk/(open-stores redo-files side-store table-names)
-    key-order/sorted-key-queue legacy/truncated-keys lmdb/(data-file find-damage) memory/(memory-engine record-table) repair/(closed-store note-loss
+    checksum engine-host engines record scan-part types disk/(open-stores record-codec redo-files side-store table-names)
+    key-order/sorted-key-queue legacy/truncated-keys lmdb/(data-file find-damage lmdb-table page-search pages) memory/(memory-engine record-table) repair/(closed-store note-loss
     damage rebuild-side rebuild-stores slot-totals) sequential/(files-note find-damage)`,
   lua: 'engine meter parse pointer table values library/redis',
   keyspace: '* replication-kinds/(index kind mencius primary raft)',
@@ -255,7 +255,7 @@ module.exports = {
       to: {
         path: '^src/(api|embed|cli|testing)/|^(bench|test)/',
         pathNot:
-          '^src/(api/(resp|auth|operations)|cli/backup)/|^src/embed/(call-host|packet|worker-transport)\\.ts$',
+          '^src/(api/(resp|auth|operations)|cli/backup)/|^src/embed/(call-host|packet|worker-transport|local-reads/[^/]+)\\.ts$',
       },
     },
     {

@@ -1,6 +1,7 @@
 /** One node of a simulated cluster, across its restarts. */
 import type { Release } from '../src/base/levels.js';
 import type { NodeConfiguration } from '../src/config/types.js';
+import type { Env } from '../src/env/env.js';
 import type { NodeDependencies } from '../src/node/lifecycle.js';
 import type { NodeServer } from '../src/node/types.js';
 import type { SimulatedMachine } from './env/env.js';
@@ -11,6 +12,7 @@ import type { InFlightAttempt } from './in-flight-attempt.js';
 /** What an operator has changed in the way that a node is started. */
 export interface StartOverrides {
   readonly configure: (configuration: NodeConfiguration) => NodeConfiguration;
+  readonly adaptEnv?: (env: Env) => Env;
   readonly dependencies?: Partial<NodeDependencies>;
 }
 

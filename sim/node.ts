@@ -216,7 +216,7 @@ export async function startNode(start: NodeStart): Promise<NodeServer> {
   const edited = start.overrides?.configure(drawn) ?? drawn;
   const configuration = { ...edited, cluster: { secrets: [CLUSTER_SECRET], ...edited.cluster } };
   return createNode(configuration, {
-    env: start.env,
+    env: start.overrides?.adaptEnv?.(start.env) ?? start.env,
     logger: SILENT_LOGGER,
     release: start.release,
     logProtocols: WITH_TWIN,

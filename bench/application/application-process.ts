@@ -9,7 +9,7 @@ import { type RunningProcess, startProcess } from '../support/processes.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import type { ListLoadName } from './list-loads.js';
-import type { ApplicationLoadName } from './loads.js';
+import { type ApplicationLoadName, IMPORTED_ROWS, STORED_ROWS } from './loads.js';
 import type { WholeTableLoadName } from './whole-table-loads.js';
 
 type LoadName = ApplicationLoadName | WholeTableLoadName | ListLoadName | `ordered-${string}`;
@@ -22,6 +22,9 @@ const READS: readonly LoadName[] = [
   'row-1',
   'row',
   'row-spaced',
+  'row-any',
+  'row-ttl',
+  'field-first',
   'unique',
   'page',
   'loop',
@@ -102,6 +105,28 @@ export async function startWithStore(
 export function startOnDirectory(library: string, cores?: Cores): Promise<ApplicationProcess> {
   const directory = temporaryDirectory('quoin-bench-application-');
   return startWithStore(library, join(directory.path, 'data'), () => directory.remove(), cores);
+}
+
+/** Writes a directory with this many rows, and closes it. */
+export async function fillDirectory(library: string, path: string, rows: number): Promise<void> {
+  const application = await startApplicationProcess(library, path);
+  try {
+    for (let stored = STORED_ROWS; stored < rows; stored += IMPORTED_ROWS)
+      await application.toLoad('set-many').run(0);
+  } finally {
+    await application.stop();
+  }
+}
+
+/** Starts an application on a directory that an earlier process has filled. */
+export async function startOnFilledDirectory(library: string, rows: number): Promise<ApplicationProcess> {
+  const directory = temporaryDirectory('quoin-bench-application-');
+  const path = join(directory.path, 'data');
+  await fillDirectory(library, path, rows).catch(async (error: unknown) => {
+    await directory.remove();
+    throw error;
+  });
+  return await startWithStore(library, path, () => directory.remove());
 }
 
 export async function startOnCluster(script: string): Promise<ApplicationProcess> {

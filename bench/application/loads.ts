@@ -1,4 +1,5 @@
 /** What an application does with tables, transactions and queues. The loads run on any build, so this file imports only types of Quoin. */
+import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import * as z from 'zod';
 import type { Bucket } from '../../src/client/index.js';
@@ -11,6 +12,7 @@ export const PAGE_ROWS = 20;
 export const BULK_ROWS = 100;
 export const IMPORTED_ROWS = 1000;
 export const TEAMS = 50;
+const READS_PER_UPDATE = 100;
 const FIRST_JOBS = 200;
 const PAUSE_MS = 3;
 
@@ -83,6 +85,14 @@ const idle: ApplicationLoad = {
     await delay(seconds * 1000);
     const { user, system } = process.cpuUsage(before);
     return { amount: (user + system) / 1000, weight: (performance.now() - startedMs) / 1000 };
+  },
+};
+
+/** Makes no call, and measures the megabytes of the process without its mapped files. */
+const memory: ApplicationLoad = {
+  run() {
+    const kilobytes = Number(/^RssAnon:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1]);
+    return Promise.resolve({ amount: (1024 * kilobytes) / 1e6, weight: 1 });
   },
 };
 
@@ -183,7 +193,16 @@ export async function prepareQuoinLoads(bucket: Bucket) {
     checkFound(count === STORED_ROWS);
   };
   const light = callRarely((count) => (count % 2 === 0 ? setKey(count) : getKey(count)));
+  const sessions = bucket.table('sessions', User, { key: ['id'] });
+  const storeSessions = (): Promise<unknown> =>
+    sessions.setMany(
+      Array.from({ length: STORED_ROWS }, (_, id) => toUser(id)),
+      { ttlMs: 3_600_000 },
+    );
+  const hash = bucket.hash('visits');
   await users.prepare();
+  // The directory may have been filled by an earlier process.
+  rows = await users.count();
   while (rows < STORED_ROWS) await insertBulk();
   await Promise.all(Array.from({ length: BULK_ROWS }, (_, count) => setKey(count)));
 
@@ -201,6 +220,24 @@ export async function prepareQuoinLoads(bucket: Bucket) {
     'row-1': repeatCall(1, getRow),
     row: repeatCall(CALLERS, getRow),
     'row-spaced': spaceCalls(getRow),
+    'row-any': repeatCall(1, async () =>
+      checkFound((await users.get(Math.floor(Math.random() * rows))) !== undefined),
+    ),
+    'row-updated': repeatCall(1, (count) =>
+      count % READS_PER_UPDATE === 0
+        ? users.update((count / READS_PER_UPDATE) % STORED_ROWS, { visits: count })
+        : getRow(count),
+    ),
+    'row-ttl': {
+      ...repeatCall(1, async (count) => checkFound((await sessions.get(count % STORED_ROWS)) !== undefined)),
+      setUp: storeSessions,
+    },
+    // No field is asked for twice, so no earlier reply helps.
+    'field-first': {
+      ...repeatCall(1, (count) => hash.get(String(count))),
+      setUp: () => hash.set('first', '1'),
+    },
+    memory,
     idle,
     light,
     'light-worker': withBackground(bucket, light),

@@ -1,19 +1,24 @@
 /** The rows of the part `release` in which an application uses `open()` of the same build as its nodes. */
+import { join } from 'node:path';
 import {
   type ApplicationProcess,
+  fillDirectory,
   findPackageEntry,
   startOnCluster,
   startOnDirectory,
+  startOnFilledDirectory,
 } from '../application/application-process.js';
 import type { ApplicationLoadName } from '../application/loads.js';
-import type { ReleaseRow } from './row.js';
+import { sumFileBytes } from '../support/idle.js';
+import { temporaryDirectory } from '../support/temporary-directory.js';
+import type { ReleaseRow, RowSample } from './row.js';
 
 /** An application keeps its connections, so its runs can be shorter than those of a load generator. */
 const RUN_SECONDS = 0.25;
 
 function createRows(
   store: string,
-  startApplication: (script: string) => Promise<ApplicationProcess>,
+  startApplication: (script: string, rows: number) => Promise<ApplicationProcess>,
   loads: readonly ApplicationLoadName[],
 ): ReleaseRow[] {
   return loads.map((load) => {
@@ -22,19 +27,61 @@ function createRows(
       name,
       unit: '1/s',
       runSeconds: RUN_SECONDS,
-      async start({ script }) {
-        const application = await startApplication(script);
+      async start({ script }, { overwrittenKeys }) {
+        const application = await startApplication(script, overwrittenKeys);
         return { loads: [{ ...application.toLoad(load), name }], stop: () => application.stop() };
       },
     };
   });
 }
 
+/** A size hardly varies, so it is measured once. */
+function createSizeRow(
+  name: string,
+  measure: (library: string, rows: number, seconds: number) => Promise<RowSample>,
+): ReleaseRow {
+  return {
+    name,
+    unit: 'MB',
+    maxRounds: 1,
+    start({ script }, { overwrittenKeys, seconds }) {
+      const run = (): Promise<RowSample> => measure(findPackageEntry(script), overwrittenKeys, seconds);
+      return Promise.resolve({ loads: [{ name, run }], stop: () => Promise.resolve() });
+    },
+  };
+}
+
+async function measureDisk(library: string, rows: number): Promise<RowSample> {
+  const directory = temporaryDirectory('quoin-bench-application-');
+  try {
+    await fillDirectory(library, join(directory.path, 'data'), rows);
+    return { amount: sumFileBytes(directory.path) / 1e6, weight: 1 };
+  } finally {
+    await directory.remove();
+  }
+}
+
+async function measureMemory(library: string, rows: number, seconds: number): Promise<RowSample> {
+  const application = await startOnFilledDirectory(library, rows);
+  try {
+    await application.toLoad('row-any').run(5 * seconds);
+    return await application.toLoad('memory').run(0);
+  } finally {
+    await application.stop();
+  }
+}
+
 export const APPLICATION_ROWS: readonly ReleaseRow[] = [
   ...createRows('directory', (script) => startOnDirectory(findPackageEntry(script)), [
     ...(['get-1', 'row-1', 'unique', 'page', 'loop', 'set-many'] as const),
     ...(['row', 'row-spaced', 'set-1', 'insert', 'transaction'] as const),
+    ...(['row-updated', 'row-ttl', 'field-first'] as const),
   ]),
+  ...createRows('directory', (script, rows) => startOnFilledDirectory(findPackageEntry(script), rows), [
+    'row-any',
+  ]),
+  createSizeRow('disk-directory', measureDisk),
+  createSizeRow('memory-directory', measureMemory),
   ...createRows('one-core', (script) => startOnDirectory(findPackageEntry(script), 'one'), [
     'get-1',
     'row-1',

@@ -17,7 +17,7 @@ export type RowLoad = (seconds: number) => Promise<RowSample>;
 export interface ReleaseRow {
   readonly name: string;
   /** More is better only for `1/s`. */
-  readonly unit: '1/s' | 'ms' | 'ms/s';
+  readonly unit: '1/s' | 'ms' | 'ms/s' | 'MB';
   /** A row with this limit on its rounds has no warm-up, and is not charged for background work. */
   readonly maxRounds?: number;
   /** Two clusters of one build can differ by a quarter for as long as they run, so such a row starts several pairs. */

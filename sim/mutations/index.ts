@@ -45,6 +45,7 @@ import { patchGetter, patchHidden, patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import { JOB_MUTATIONS } from './application/jobs.js';
 import { LEDGER_MUTATIONS } from './application/ledger.js';
+import { LOCAL_READ_MUTATIONS } from './application/local-reads.js';
 import { HELD_LOCK_MUTATIONS } from './application/locks.js';
 import { TABLE_MUTATIONS } from './application/tables.js';
 import { TOUR_MUTATIONS } from './application/tours/index.js';
@@ -729,6 +730,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RAFT_MUTATIONS,
   ...INVARIANT_MUTATIONS,
   ...PAIR_READ_MUTATIONS,
+  ...LOCAL_READ_MUTATIONS,
   ...SYNC_MUTATIONS,
   ...STOP_MUTATIONS,
   ...MENCIUS_MUTATIONS,

@@ -5,6 +5,7 @@
 
 import type { Socket } from 'node:net';
 import { asError, QuoinError } from '../base/errors.js';
+import type { RevisionWriter } from '../base/key-revisions.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import { divideMemoryBudget } from '../base/memory/budget.js';
 import { MEMORY_GUARD } from '../base/memory/guard.js';
@@ -76,6 +77,8 @@ export interface ServedNode {
   readonly admitAttached?: (() => void) | undefined;
   /** Returns a warning if other machines can reach the node without a password. */
   readonly findPasswordWarning?: () => string | undefined;
+  /** Looks whether the path of the directory has ceased to lead to this node's. Only a node without ports has it. */
+  readonly isLost?: () => boolean;
   stop(): Promise<void>;
 }
 
@@ -121,10 +124,21 @@ function onceMapIsKnown(node: Node, report: () => void): void {
 }
 
 /** Enforces the memory budget until the returned function is called. */
-function guardMemory({ status }: Node, budgetBytes: number, logger: Logger): () => void {
+function guardMemory(
+  { status }: Node,
+  budgetBytes: number,
+  logger: Logger,
+  revisions?: RevisionWriter,
+): () => void {
   MEMORY_GUARD.holders.logger = logger;
   status.lifecycle.watchTicks(() => MEMORY_GUARD.refresh());
-  const detach = MEMORY_GUARD.attach(createMemoryProbe(budgetBytes, () => status.counters().memoryBytes));
+  const detach = MEMORY_GUARD.attach(
+    createMemoryProbe(
+      budgetBytes,
+      () => status.counters().memoryBytes,
+      () => revisions?.keptBytes ?? 0,
+    ),
+  );
   return () => {
     detach();
     divideMemoryBudget();
@@ -142,6 +156,8 @@ export interface ServeOptions extends Pick<NodeDependencies, 'acceptsCopy' | 'sk
   readonly heldLock?: HeldLockFile | undefined;
   /** An embedded node does not share the thread pool with its application. */
   readonly offPool?: OffPool | undefined;
+  /** Lets the application's thread answer reads of a node without ports. */
+  readonly revisions?: RevisionWriter | undefined;
 }
 
 export async function serveNode(
@@ -155,6 +171,7 @@ export async function serveNode(
     heldLock = sharedLock,
     skippedCommands,
     offPool,
+    revisions,
   }: ServeOptions = {},
 ): Promise<ServedNode> {
   // Loading blocks the thread, so it comes before the node has peers that wait for it.
@@ -210,10 +227,11 @@ export async function serveNode(
   const users = await configuredUsers(configuration);
   const create = waitsForFreeSpace ? createNodeOrWait : createNodeUnlessFull;
   const node = await create(configuration, {
-    env: opensPorts ? env : { ...env, network: createClosedNetwork(end) },
+    env: opensPorts ? env : { ...env, network: createClosedNetwork(end), revisions },
     logger,
     traffic,
-    openDiskStore: (directory) => openCheckedStores({ directory, clock: env.clock, disk: env.disk }),
+    openDiskStore: (directory) =>
+      openCheckedStores({ directory, clock: env.clock, disk: env.disk, revisions }),
     rebuildDiskStore: (directory) => rebuildStores({ directory, clock: env.clock, disk: env.disk }),
     checkEngine,
     users,
@@ -262,7 +280,7 @@ export async function serveNode(
       ),
   ];
   const stopCollecting = collectWhenQuiet(() => node.status.counters().memoryBytes);
-  const stopGuarding = guardMemory(node, memoryBytes, logger);
+  const stopGuarding = guardMemory(node, memoryBytes, logger, revisions);
   const servers: { close(): Promise<void>; hasAttachments?(): boolean }[] = [];
   const early = waiting?.take() ?? [];
   const earlyHttp: Socket[] = [];
@@ -308,6 +326,7 @@ export async function serveNode(
         ended,
         reloadCertificates: undefined,
         acceptResp,
+        isLost,
         admitAttached: shared?.admit,
         stop: close,
       };

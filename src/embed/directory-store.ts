@@ -110,8 +110,15 @@ export function createDirectoryStore(
     const result = node.call(name, command, args, quorum, callSignal);
     return command === WATCH || command === WAIT_UNTIL_READY ? unlessAborted(result, signal) : result;
   };
+  const findLocalReads = () => (signal.aborted ? undefined : backend.node.localReads);
   const bucket: Store['bucket'] = (name = 'default', options = {}) => {
-    const direct = new WorkerTransport(checkBucketName(name), send, SYSTEM_CLOCK, working.signal);
+    const direct = new WorkerTransport(
+      checkBucketName(name),
+      send,
+      SYSTEM_CLOCK,
+      working.signal,
+      findLocalReads,
+    );
     const findAttached = () => {
       const handle = backend.attached?.bucket(name);
       invariant(handle === undefined || handle instanceof BucketHandle, 'a bucket has a transport');

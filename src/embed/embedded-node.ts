@@ -1,6 +1,7 @@
 /**
  * A node inside an application: runs on a worker thread of its own; calls are sent to it in batches, one message per loop
- * iteration. Sequences of reads from a node without ports go through shared memory instead (`mailbox/mailbox.ts`).
+ * iteration. Sequences of reads from a node without ports go through shared memory instead (`mailbox/mailbox.ts`), and most
+ * of its reads need no call at all (`local-reads/local-reads.ts`).
  *
  * States: starting → started (its servers are open) → ready (every group has a leader, and the node has caught up) → ended. It
  * ends when it is told to stop, when it has left its cluster, when a client sends SHUTDOWN, when it fails, or when its thread dies.
@@ -16,6 +17,7 @@ import type { Socket } from 'node:net';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { NodeAddresses } from '../api/serve.js';
 import { asError, QuoinError } from '../base/errors.js';
+import { createRevisionMemory, RevisionReader } from '../base/key-revisions.js';
 import { LIMITS } from '../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import { formatAddress, isWildcardHost, splitAddress } from '../base/network/address.js';
@@ -44,6 +46,8 @@ import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
 import type { QuorumChoice } from '../replication/request.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
+import { FileReader } from './local-reads/file-reader.js';
+import { LocalReader } from './local-reads/local-reads.js';
 import { CallerMailbox } from './mailbox/caller-mailbox.js';
 import { createMailboxMemory, Mailbox } from './mailbox/mailbox.js';
 import {
@@ -155,6 +159,7 @@ export class WorkerNode implements EmbeddedNode {
   readonly #computations = new Computations();
   readonly #nearCaches = new NearCaches();
   readonly #mailbox: CallerMailbox | undefined;
+  readonly #localReads: LocalReader | undefined;
   readonly #stopped = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   #unsent: PendingCall[] = [];
   #hasOnlyPlainReads = true;
@@ -193,6 +198,8 @@ export class WorkerNode implements EmbeddedNode {
     // A node with ports may have peers, for which its reads wait.
     const mailbox = opensPorts || !DEFER_YIELDS ? undefined : createMailboxMemory();
     this.#mailbox = mailbox && new CallerMailbox(new Mailbox(mailbox));
+    const revisions = mailbox && createRevisionMemory();
+    this.#localReads = revisions && createLocalReader(new RevisionReader(revisions), configuration);
     const thread: NodeThread = (options.startThread ?? startNodeWorker)({
       configuration,
       logLevel,
@@ -200,6 +207,7 @@ export class WorkerNode implements EmbeddedNode {
       sharedLock: options.sharedLock,
       restartLock: options.restartLock,
       mailbox,
+      revisions,
       stopped: this.#stopped,
     });
     this.#thread = thread;
@@ -231,6 +239,11 @@ export class WorkerNode implements EmbeddedNode {
 
   get running(): boolean {
     return this.#failure === undefined && !this.#stopping;
+  }
+
+  /** Answers reads on this thread, while a node without ports runs. */
+  get localReads(): LocalReader | undefined {
+    return this.running ? this.#localReads : undefined;
   }
 
   /** Why the node does not respond any more. */
@@ -287,7 +300,13 @@ export class WorkerNode implements EmbeddedNode {
   bucket(name = 'default', options?: HandleOptions): Bucket {
     const caller: CallSender = (...call) => this.call(...call);
     const bucket = new BucketHandle(
-      new WorkerTransport(checkBucketName(name), caller, SYSTEM_CLOCK, this.#closing.signal),
+      new WorkerTransport(
+        checkBucketName(name),
+        caller,
+        SYSTEM_CLOCK,
+        this.#closing.signal,
+        () => this.localReads,
+      ),
       this.#computations,
     );
     return this.#nearCaches.getHandle(bucket, options);
@@ -481,6 +500,9 @@ export class WorkerNode implements EmbeddedNode {
         this.#hasLeft = true;
         this.#channels.close();
         return;
+      case 'leases-ended':
+        this.#localReads?.release(!this.running);
+        return;
       case 'answers':
         readResponses(message.packet, this.#responses);
         this.#mailbox?.noteResponses();
@@ -517,6 +539,7 @@ export class WorkerNode implements EmbeddedNode {
   /** The thread has ended. Returns the result of `ended`. */
   #exit(): QuoinError | undefined {
     this.#exited = true;
+    this.#localReads?.release(true);
     try {
       if (!this.#hasReportedExit) freeLockOfDeadThread(this.dataDir);
     } catch (error) {
@@ -584,6 +607,11 @@ export class WorkerNode implements EmbeddedNode {
       check();
     });
   }
+}
+
+function createLocalReader(revisions: RevisionReader, { node, limits }: NodeConfiguration): LocalReader {
+  const file = new FileReader(node.dataDir, revisions);
+  return new LocalReader({ revisions, file, maxKeyBytes: limits.maxKeyBytes, clock: CLOCK, defer });
 }
 
 /** Without an error the thread exited by itself: some code in it called `process.exit`. */

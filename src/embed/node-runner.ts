@@ -15,6 +15,7 @@ import { REAL_WAIT_CLOCK } from '../api/operations/wait-clock.js';
 import { type ServedNode, serveNode } from '../api/serve.js';
 import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { QuoinError } from '../base/errors.js';
+import { RevisionWriter } from '../base/key-revisions.js';
 import type { Logger } from '../base/logger.js';
 import type { NodeConfiguration } from '../config/types.js';
 import type { OffPool } from '../env/real/background/off-pool.js';
@@ -22,6 +23,8 @@ import { ensureBucket } from '../node/ensure-bucket.js';
 import type { Node } from '../node/node.js';
 import { writeBackupFile } from './backup-file.js';
 import { CallHost } from './call-host.js';
+import { identifyDataFile } from './local-reads/file-reader.js';
+import { LeaseGranter } from './local-reads/lease-granter.js';
 import { Mailbox } from './mailbox/mailbox.js';
 import { MailboxListener } from './mailbox/mailbox-listener.js';
 import { NodeMailbox } from './mailbox/node-mailbox.js';
@@ -53,6 +56,7 @@ export class NodeRunner {
   readonly #restartLock: WorkerStart['restartLock'];
   readonly #offPool: OffPool | undefined;
   readonly #mailbox: NodeMailbox | undefined;
+  readonly #revisions: RevisionWriter | undefined;
   #admitAttached: ServedNode['admitAttached'];
   #acceptResp: ServedNode['acceptResp'];
   readonly #stopRequested: Promise<undefined>;
@@ -78,13 +82,14 @@ export class NodeRunner {
   };
 
   constructor(
-    { configuration, logLevel, opensPorts = true, sharedLock, restartLock, mailbox }: WorkerStart,
+    { configuration, logLevel, opensPorts = true, sharedLock, restartLock, mailbox, revisions }: WorkerStart,
     post: Post,
     offPool?: OffPool,
   ) {
     this.#offPool = offPool;
     this.#post = post;
     this.#mailbox = mailbox && new NodeMailbox(new Mailbox(mailbox));
+    this.#revisions = revisions && new RevisionWriter(revisions);
     this.#opensPorts = opensPorts;
     this.#sharedLock = sharedLock;
     this.#restartLock = restartLock;
@@ -155,6 +160,7 @@ export class NodeRunner {
       sharedLock: this.#sharedLock,
       heldLock: this.#restartLock,
       offPool: this.#offPool,
+      revisions: this.#revisions,
     });
     this.#admitAttached = served.admitAttached;
     this.#acceptResp = served.acceptResp;
@@ -166,6 +172,13 @@ export class NodeRunner {
       (packet) => this.#post({ kind: 'answers', packet }, listTransferables(packet)),
       REAL_WAIT_CLOCK,
       this.#mailbox && new MailboxListener(this.#mailbox, node),
+      this.#revisions &&
+        new LeaseGranter({
+          node,
+          revisions: this.#revisions,
+          identifyFile: () => identifyDataFile(configuration.node.dataDir, served.isLost ?? (() => true)),
+          onLeasesEnded: () => this.#post({ kind: 'leases-ended' }),
+        }),
     );
     this.#node = node;
     this.#host = host;

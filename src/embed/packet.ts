@@ -61,6 +61,11 @@ export const INCREMENT_WITH_TTL = 'increment-with-ttl';
 export const READ_TRAITS = 'read-traits';
 /** Pseudo-command that returns the ids of the cluster, the node and its run. It has no arguments. */
 export const READ_IDENTITY = 'read-identity';
+/**
+ * Pseudo-command for a read whose reply the application keeps (`local-reads/read-lease.ts`). Arguments: command name, the command's
+ * arguments.
+ */
+export const READ_TO_KEEP = 'read-to-keep';
 /** Pseudo-command for a `quoin.get` that any recent replica may answer. Arguments: key, maximum staleness in milliseconds. */
 export const READ_RECENT = 'read-recent';
 
@@ -70,7 +75,7 @@ export const CALL_COMMANDS = [
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
   ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, FENCED, CHANGED, READ_RECENT] as const),
   ...([READ_COLLECTION, WRITE_COLLECTION, WAIT_UNTIL_READY, INCREMENT_WITH_TTL, READ_TRAITS] as const),
-  ...([READ_IDENTITY] as const),
+  ...([READ_IDENTITY, READ_TO_KEEP] as const),
 ];
 export type CommandName = (typeof CALL_COMMANDS)[number];
 
@@ -82,6 +87,7 @@ const PLAIN_READS = new Set<CommandName>([
   'exists',
   READ_COLLECTION,
   READ_RECENT,
+  READ_TO_KEEP,
 ]);
 
 /**

@@ -24,6 +24,8 @@ export interface WorkerStart {
   readonly restartLock?: HeldLockFile | undefined;
   /** The memory of `mailbox/mailbox.ts`, if sequences of reads may bypass these messages. */
   readonly mailbox?: SharedArrayBuffer | undefined;
+  /** The memory of `base/key-revisions.ts`, if the application's thread may answer reads. */
+  readonly revisions?: SharedArrayBuffer | undefined;
   /** Gets a 1 once the node has closed its files, whatever has ended it. A thread that exits can receive no message about that. */
   readonly stopped?: Int32Array;
 }
@@ -56,6 +58,8 @@ export type FromWorker =
   | { readonly kind: 'warning'; readonly message: string }
   /** The node has left the cluster as requested, and stops. */
   | { readonly kind: 'left' }
+  /** The application can free what it holds for local reads. */
+  | { readonly kind: 'leases-ended' }
   | { readonly kind: 'answers'; readonly packet: Packet }
   | { readonly kind: 'log'; readonly level: LogMethod; readonly fields: LogFields; readonly message: string }
   /** The last message of a node that could not start or had to stop. */

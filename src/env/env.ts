@@ -10,7 +10,9 @@
  * - data that a `DiskFile` has synced without error survives a crash; other data may survive whole, in part, or not at all;
  * - frames on one link arrive whole, in order and at most once, until the link closes.
  */
+
 import type { QuoinError } from '../base/errors.js';
+import type { RevisionWriter } from '../base/key-revisions.js';
 import type { RunningClock } from '../base/running-clock.js';
 
 /** A pending timer. */
@@ -313,4 +315,6 @@ export interface Env {
   readonly watchdog: Watchdog;
   /** Throws if the thread cannot start. It is absent where all nodes share one event loop, and so cannot miss each other. */
   readonly startPulseThread?: (options: PulseOptions) => PulseThread;
+  /** Present if the application's thread answers reads of this node by itself. */
+  readonly revisions?: RevisionWriter | undefined;
 }

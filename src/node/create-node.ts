@@ -155,6 +155,7 @@ async function openNode(
     const host = new EngineHost({
       openDiskStore: () => dependencies.openDiskStore(storeDirectory),
       clock: env.clock,
+      revisions: env.revisions,
     });
     engines = host;
     repairSmallFiles({

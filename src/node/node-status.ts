@@ -167,9 +167,9 @@ export class StatusService implements StatusApi {
     }
     return {
       startedAtMs: this.#lifecycle.startedAtMs,
-      commandsProcessed: this.#parts.router.requests,
+      commandsProcessed: this.#parts.router.requests + this.traffic.localReads,
       commandsForwarded: this.#parts.logs.requestsForwarded,
-      reads: this.#parts.router.reads,
+      reads: this.#parts.router.reads + this.traffic.localReads,
       writes: this.#parts.router.writes,
       entriesApplied,
       expiredKeys,

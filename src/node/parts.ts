@@ -554,12 +554,14 @@ export class NodeParts {
 
   /** Passes a newer map to all parts. Also called when the node starts to serve. */
   follow(map: ClusterMap): void {
+    this.env.revisions?.endEpoch();
     for (const part of this.#following) part.follow(map);
     this.driver.schedule();
   }
 
   /** Fails all requests in flight. No new ones may follow. */
   endRequests(): void {
+    this.env.revisions?.endEpoch();
     for (const part of this.#requested) part.stop();
   }
 }

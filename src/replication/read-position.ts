@@ -1,5 +1,15 @@
 /** The state that a read has seen, by which the reads of a connection are kept in order (`node/routing/read-order.ts`). */
 
+/** The times that decide for how long a reply holds while its keys do not change (`embed/local-reads`). */
+export interface ReadValidity {
+  /** The log's time at the read. */
+  readonly timeMs: number;
+  /** The first expiry of a record in the reply by the log's clock, or 0 if none expires. */
+  readonly nextExpiryMs: number;
+  /** How far the log's clock is ahead of the one by which replies give expiry. */
+  readonly aheadMs: number;
+}
+
 export interface ReadPosition {
   readonly logNumber: number;
   /** Indexes of two terms do not compare, because a primary's successor may give them to other entries. */
@@ -8,6 +18,8 @@ export interface ReadPosition {
   readonly index: number;
   /** The number of commands of the next entry that were applied too. */
   readonly offset: number;
+  /** Only a node with `Env.revisions` gives this, for a read of a replica that has all slots and no damage in the bucket. */
+  readonly validity?: ReadValidity;
 }
 
 /** A reply with this position shows some state, which compares with no other. No log has its number. */

@@ -15,6 +15,7 @@ const GIB = 1024 * MIB;
 const FULL_SIZE_BUDGETS = {
   maxCachedOrderBytes: GIB / 2,
   maxChangeHistoryBytes: GIB,
+  maxKeptReplyBytes: GIB,
   readLogCacheBytes: GIB,
   retainedLogEntries: GIB,
   rocksDbWriteBufferBytes: GIB,

@@ -1,5 +1,7 @@
 /** Opens the disk stores of a node. The list of engines is in `engines.ts`, so that a caller who needs only the names loads no library. */
+
 import { invariant } from '../../base/errors.js';
+import type { RevisionWriter } from '../../base/key-revisions.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isSideEngine, SIDE_ENGINES, type SideEngine } from '../engines.js';
 import { requireIntactNotes } from '../lmdb/find-damage.js';
@@ -19,6 +21,7 @@ export interface StoreOptions {
   readonly directory: string;
   readonly clock: Clock;
   readonly disk: Disk;
+  readonly revisions?: RevisionWriter | undefined;
 }
 
 interface SideStoreFactory {

@@ -10,7 +10,7 @@
 import { QuoinError } from '../../base/errors.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import { findSystemError, isDiskFull } from '../../env/system-errors.js';
-import type { DataFile } from './pages.js';
+import type { DataFile, ReadableFile } from './pages.js';
 
 const MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
@@ -41,7 +41,7 @@ export interface MetaPage extends DataFile {
  * Returns the newest meta page, or undefined if the file is empty, in which case LMDB creates a new one. Throws unless the file
  * is an LMDB data file.
  */
-export function readMetaPage(file: DiskFile): MetaPage | undefined {
+export function readMetaPage(file: ReadableFile): MetaPage | undefined {
   const { path } = file;
   const sizeBytes = file.sizeBytes();
   if (sizeBytes === 0) return undefined;

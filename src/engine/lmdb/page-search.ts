@@ -14,12 +14,19 @@
 import { compareBytes } from '../../base/encoding/short-bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import type { KeyMapping } from '../../base/key-mapping.js';
-import type { Disk, DiskFile } from '../../env/env.js';
 import { isStoredKeyIntact } from '../disk/record-codec.js';
 import { dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
 import type { CommittedTrees } from './file-usage.js';
 import { databaseTrees } from './page-check.js';
-import { checkPage, PageDamageError, readPage, type Tree, TreePage } from './pages.js';
+import {
+  checkPage,
+  isHeaderIntact,
+  PageDamageError,
+  type ReadableFile,
+  readPage,
+  type Tree,
+  TreePage,
+} from './pages.js';
 
 /** Branch pages kept until the next commit: 16 MiB. */
 const MAX_BRANCHES = 4096;
@@ -36,12 +43,17 @@ interface LeafParent {
   index: number;
 }
 
-type PartVisitor = (file: DiskFile, position: number, sizeBytes: number) => void;
+type PartVisitor = (file: ReadableFile, position: number, sizeBytes: number) => void;
+
+interface FileOpener {
+  open(path: string, options: { readonly create: false }): ReadableFile;
+}
 
 export class PageSearch {
-  readonly #disk: Disk;
+  readonly #disk: FileOpener;
+  readonly #maxBranches: number;
   readonly #directory: string;
-  #file: DiskFile | undefined;
+  #file: ReadableFile | undefined;
   /** The meta page of the last commit, or undefined if it has not been read since that commit. */
   #metaPage: MetaPage | undefined;
   #trees: ReadonlyMap<string, Tree> = new Map();
@@ -54,7 +66,8 @@ export class PageSearch {
   /** The number of leaves that were checked for writes since the last commit. */
   checkedLeafCount = 0;
 
-  constructor(disk: Disk, directory: string) {
+  constructor(disk: FileOpener, directory: string, maxBranches = MAX_BRANCHES) {
+    this.#maxBranches = maxBranches;
     this.#disk = disk;
     this.#directory = directory;
   }
@@ -136,6 +149,37 @@ export class PageSearch {
       yield* this.#listLeaves(metaPage, tree, page.child(index), level + 1, key);
   }
 
+  /**
+   * Returns the bytes of a record, which the next call may overwrite. Only the header of its leaf is checked, so the caller must
+   * verify the record. Returns null if the key is certainly absent, and undefined for a database without a tree or a record of more
+   * than `maxBytes`. Throws on damage.
+   */
+  peek(
+    database: string,
+    storedKey: Buffer,
+    keyMapping: KeyMapping,
+    maxBytes: number,
+  ): Buffer | null | undefined {
+    const metaPage = this.#readNewestMetaPage();
+    const tree = this.#trees.get(database);
+    if (metaPage === undefined || tree === undefined) return undefined;
+    let number = tree.root;
+    for (let level = 1; level < tree.depth; level++) {
+      const page = this.#branch(metaPage, tree, number);
+      number = page.child(page.findChildIndex(storedKey));
+    }
+    const { file, pageBytes } = metaPage;
+    this.#leaf ??= Buffer.allocUnsafeSlow(pageBytes);
+    const leaf = new TreePage(file.readAt(number * pageBytes, pageBytes, this.#leaf));
+    if (!isHeaderIntact(metaPage, number, leaf.bytes, true))
+      throw new PageDamageError(`page ${number} of ${database} is damaged`);
+    const index = leaf.findChildIndex(storedKey);
+    if (leaf.hasKeyAt(index, storedKey))
+      return leaf.dataBytes(index) > maxBytes ? undefined : leaf.data(index, metaPage);
+    this.#requireAbsent(database, storedKey, keyMapping, leaf);
+    return null;
+  }
+
   readTrees(): CommittedTrees {
     this.#reporting(() => {
       if (this.#readNewestMetaPage() === undefined) throw new PageDamageError('it is empty');
@@ -194,7 +238,7 @@ export class PageSearch {
   #branch(metaPage: MetaPage, tree: Tree, number: number): TreePage {
     let page = this.#branches.get(number);
     if (page === undefined) {
-      if (this.#branches.size >= MAX_BRANCHES) this.#branches.clear();
+      if (this.#branches.size >= this.#maxBranches) this.#branches.clear();
       page = checkedPage(metaPage, tree, number, false);
       this.#branches.set(number, page);
     }
@@ -208,7 +252,8 @@ export class PageSearch {
     checkPage(metaPage, tree, number, file.readAt(number * pageBytes, pageBytes, this.#leaf), true);
   }
 
-  #requireAbsent(database: string, storedKey: Buffer, keyMapping: KeyMapping): void {
+  /** `leaf` is the key's leaf, if it has just been read. */
+  #requireAbsent(database: string, storedKey: Buffer, keyMapping: KeyMapping, leaf?: TreePage): void {
     const metaPage = this.#readNewestMetaPage();
     const tree = this.#trees.get(database);
     if (metaPage === undefined || tree === undefined) return;
@@ -221,7 +266,9 @@ export class PageSearch {
         throw new PageDamageError(`${database} refers to page ${number}`);
       // Cached branches are safe to use: if one is damaged after it was cached, only LMDB is misled, and this search finds the
       // hidden key.
-      const page = isLeaf ? checkedPage(metaPage, tree, number, true) : this.#branch(metaPage, tree, number);
+      const page = isLeaf
+        ? checkedPage(metaPage, tree, number, true, leaf?.bytes)
+        : this.#branch(metaPage, tree, number);
       const index = page.findChildIndex(storedKey);
       // The first key of a branch counts as the lowest, and is empty.
       for (let beside = isLeaf ? index : Math.max(1, index); beside <= index + 1; beside++)
@@ -274,8 +321,13 @@ function leadsTo(parent: LeafParent, database: string, storedKey: Buffer): boole
   );
 }
 
-function checkedPage(metaPage: MetaPage, tree: Tree, number: number, isLeaf: boolean): TreePage {
-  const bytes = readPage(metaPage, number);
+function checkedPage(
+  metaPage: MetaPage,
+  tree: Tree,
+  number: number,
+  isLeaf: boolean,
+  bytes = readPage(metaPage, number),
+): TreePage {
   checkPage(metaPage, tree, number, bytes, isLeaf);
   return new TreePage(bytes);
 }

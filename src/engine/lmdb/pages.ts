@@ -62,8 +62,10 @@ export interface Tree {
   readonly hasBytes: boolean;
 }
 
+export type ReadableFile = Pick<DiskFile, 'path' | 'sizeBytes' | 'readAt' | 'readInBackground' | 'close'>;
+
 export interface DataFile {
-  readonly file: DiskFile;
+  readonly file: ReadableFile;
   readonly pageBytes: number;
   /** All pages in use are below this number. */
   readonly pages: number;
@@ -134,6 +136,10 @@ export class TreePage {
     return low;
   }
 
+  hasKeyAt(index: number, key: Buffer): boolean {
+    return this.#compareKey(index, key) === 0;
+  }
+
   /** Returns whether `findChildIndex` would return this index. */
   covers(index: number, key: Buffer): boolean {
     if (index + 1 < this.nodeCount && !this.#isAfter(index + 1, key)) return false;
@@ -141,10 +147,14 @@ export class TreePage {
   }
 
   #isAfter(index: number, key: Buffer): boolean {
+    return this.#compareKey(index, key) > 0;
+  }
+
+  #compareKey(index: number, key: Buffer): number {
     const { bytes } = this;
     const node = this.#node(index);
     const keyAt = node + NODE_BYTES;
-    return compareRanges(bytes, keyAt, keyAt + readU16(bytes, node + KEY_LENGTH_AT), key, 0, key.length) > 0;
+    return compareRanges(bytes, keyAt, keyAt + readU16(bytes, node + KEY_LENGTH_AT), key, 0, key.length);
   }
 
   /** For a leaf: the data of a node. Data on pages of its own is read from the file. */
@@ -192,7 +202,12 @@ export function checkPage(from: DataFile, tree: Tree, number: number, page: Buff
     throw new PageDamageError(`page ${number} of ${tree.name} is damaged`);
 }
 
-function isHeaderIntact({ transaction }: DataFile, number: number, header: Buffer, isLeaf: boolean): boolean {
+export function isHeaderIntact(
+  { transaction }: DataFile,
+  number: number,
+  header: Buffer,
+  isLeaf: boolean,
+): boolean {
   return (
     readU64(header, 0) === number &&
     readU64(header, TRANSACTION_AT) <= transaction &&

@@ -8,12 +8,12 @@
  */
 import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Clock, DiskFile } from '../../env/env.js';
+import type { Clock } from '../../env/env.js';
 import { diskKey } from '../disk/record-codec.js';
 import type { PreloadOutcome } from '../types.js';
 import { CacheMisses } from './cache-misses.js';
 import type { PageSearch } from './page-search.js';
-import { checkPage, type DataFile, PageDamageError, TreePage } from './pages.js';
+import { checkPage, type DataFile, PageDamageError, type ReadableFile, TreePage } from './pages.js';
 
 /** Node.js has four threads for files. A commit may hold the fourth, and a sync of the log then waits for one read at most. */
 const MAX_RUNNING_LOADS = 3;
@@ -23,7 +23,7 @@ const MAX_LOADED_BYTES = 1024 * 1024;
 const MAX_BRANCHES = 1024;
 
 interface PageRead {
-  readonly file: DiskFile;
+  readonly file: ReadableFile;
   readonly position: number;
   readonly sizeBytes: number;
 }

@@ -8,10 +8,11 @@
  * Invariant: nothing depends on what is read here, so a watchdog may interrupt it at any point.
  */
 import { compareBytes } from '../../base/encoding/short-bytes.js';
-import type { Clock, Disk, DiskFile } from '../../env/env.js';
+import type { Clock, Disk } from '../../env/env.js';
 import { WriteSlices } from '../disk/write-slices.js';
 import { dataFilePath } from './data-file.js';
 import type { PageSearch } from './page-search.js';
+import type { ReadableFile } from './pages.js';
 
 /** The unit of reading. A checkpoint writes in the order of keys, so a scan soon needs the other pages of a block too. */
 const BLOCK_BYTES = 256 * 1024;
@@ -130,7 +131,7 @@ export class ReadAhead {
     this.#range = { database, first: Buffer.from(key), last, hasValues: this.#readsValues };
   }
 
-  readonly #readBlocks = (file: DiskFile, at: number, sizeBytes: number): void => {
+  readonly #readBlocks = (file: ReadableFile, at: number, sizeBytes: number): void => {
     if (!this.#readsValues && sizeBytes > MAX_COPIED_BYTES) return;
     for (let block = Math.floor(at / BLOCK_BYTES); block * BLOCK_BYTES < at + sizeBytes; block++) {
       if (!this.#blocks.has(block)) this.#read(file, block * BLOCK_BYTES, BLOCK_BYTES);
@@ -171,7 +172,7 @@ export class ReadAhead {
     }
   }
 
-  #read(file: DiskFile, at: number, sizeBytes: number): void {
+  #read(file: ReadableFile, at: number, sizeBytes: number): void {
     for (let done = 0; done < sizeBytes; done += BLOCK_BYTES)
       file.readAt(at + done, Math.min(BLOCK_BYTES, sizeBytes - done), this.#getScratch());
   }

@@ -138,6 +138,8 @@ export class DamageTracker {
   size = 0;
   /** See `EngineHost.withoutDoubts`. */
   replay: DoubtReplay | undefined;
+  /** Called when damage is found, and when it is repaired. */
+  onChange: (() => void) | undefined;
 
   /**
    * Both functions look at the engine's records, whatever this tracker says. Only an engine that keeps the records of salvaged files
@@ -276,6 +278,7 @@ export class DamageTracker {
   }
 
   #changed(): void {
+    this.onChange?.();
     this.#isChanged = true;
     this.size = this.#records.size + this.#ranges.size + this.#doubts.size;
   }

@@ -57,7 +57,12 @@ export function computeEmbeddedBudget(nodeCount = 1): number {
   return toBudget(Math.min(MAX_EMBEDDED_BYTES, (EMBEDDED_SHARE * readMachineBytes()) / nodeCount));
 }
 
-export function createMemoryProbe(budgetBytes: number, countEngineBytes: () => number): MemoryProbe {
+/** `countKeptBytes` returns the memory that another thread holds for this node. */
+export function createMemoryProbe(
+  budgetBytes: number,
+  countEngineBytes: () => number,
+  countKeptBytes = (): number => 0,
+): MemoryProbe {
   let bufferBytes = 0;
   let machine = { sizeBytes: 0, untilMs: 0 };
   const measureUnusedBytes = (): number => {
@@ -74,7 +79,7 @@ export function createMemoryProbe(budgetBytes: number, countEngineBytes: () => n
       // The call opens a file. While the process is out of descriptors, the last figure stands.
     }
     const heapBytes = getHeapStatistics().used_heap_size;
-    return { heapBytes, totalBytes: heapBytes + bufferBytes };
+    return { heapBytes, totalBytes: heapBytes + bufferBytes + countKeptBytes() };
   };
   return {
     budgetBytes,

@@ -23,6 +23,7 @@ import {
 } from '../../commands/internal/range-query.js';
 import type { Clock } from '../../env/env.js';
 import { isArrayReply, type Reply } from '../../keyspace/reply.js';
+import type { ReadPosition } from '../../replication/read-position.js';
 import type { Completion, Request } from '../../replication/request.js';
 
 export interface RangeWalkHost {
@@ -79,13 +80,13 @@ export class RangeWalk implements Completion {
     this.#host.toSlot({ ...this.#request, args, completion: this, session: undefined }, keyHashToSlot(from));
   }
 
-  complete(reply: Reply): void {
+  complete(reply: Reply, position?: ReadPosition): void {
     // A single response that ends the scan is the page, so it is passed on in this loop iteration.
     const isWholePage = this.#isFirstReply && endsScan(reply);
     this.#isFirstReply = false;
     const result = isWholePage ? undefined : parseRangeResponse(reply);
     if (result === undefined) {
-      this.#request.completion.complete(reply);
+      this.#request.completion.complete(reply, position);
       return;
     }
     for (const entry of result.entries) this.#page.add(entry);

@@ -90,6 +90,8 @@ export class ClientTraffic {
   readonly grpc = new ServerTraffic();
   readonly embedded = new ServerTraffic();
   readonly keys = new KeySampler();
+  /** The reads that the application's thread has answered by itself. They are also among those of `embedded`. */
+  localReads = 0;
   readonly #buckets = new Map<number, BucketTraffic>();
   /** Caches the last lookup, since most requests are for the same bucket as the one before. */
   #latest = new BucketTraffic(-1);
@@ -99,6 +101,14 @@ export class ClientTraffic {
     const traffic = this.#buckets.get(bucketId) ?? this.#add(bucketId);
     this.#latest = traffic;
     return traffic;
+  }
+
+  /** Such a read takes microseconds, and is not timed. */
+  countLocalReads(bucketId: number, count: number): void {
+    if (count === 0) return;
+    this.localReads += count;
+    this.embedded.reads.counts[0]! += count;
+    this.ofBucket(bucketId).reads += count;
   }
 
   #add(bucketId: number): BucketTraffic {

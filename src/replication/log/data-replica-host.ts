@@ -5,6 +5,7 @@ import type { KnownMap } from '../../cluster/known-map.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
+import type { ClientClock } from '../client-clock.js';
 import type { ScriptWatch } from '../script-watch.js';
 import type { SlotMigratorHost } from './migration/types.js';
 import type { ReplicaHost } from './replica/replica-host.js';
@@ -32,6 +33,8 @@ export interface DataReplicaHost extends ReplicaHost {
   readonly setAside: SetAsideFiles;
   readonly skippedCommands?: ReadonlySet<string> | undefined;
   readonly time: ClusterTime;
+  /** Absent where replicas run without a whole node. */
+  readonly clientClock?: ClientClock;
   readonly level: NodeLevel;
   readonly scriptWatch: ScriptWatch;
   /** The interval at which members of a group compare their slots; 0: never. */

@@ -15,6 +15,8 @@ import { CommandRejection } from '../../types/collections/command-rejection.js';
 const RECORD_HEAP_BYTES = 160;
 
 export class ReadMeter {
+  /** The first expiry among the live records that the last read has met, or 0 if none expires. */
+  nextExpiryMs = 0;
   #isActive = false;
   #usesReserve = false;
   #readBytes = 0;
@@ -37,6 +39,7 @@ export class ReadMeter {
     this.#usesReserve = usesReserve;
     this.#readBytes = 0;
     this.#checkedBytes = 0;
+    this.nextExpiryMs = 0;
     try {
       return admitReply(definition.execute(context, args), false, usesReserve);
     } finally {
@@ -47,6 +50,10 @@ export class ReadMeter {
   /** The watchdog ends a script without running `finally`, so its caller calls this too. */
   stop(): void {
     this.#isActive = false;
+  }
+
+  noteExpiry(expiresAtMs: number): void {
+    if (this.nextExpiryMs === 0 || expiresAtMs < this.nextExpiryMs) this.nextExpiryMs = expiresAtMs;
   }
 
   noteRecord(sizeBytes: number): void {

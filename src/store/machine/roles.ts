@@ -87,6 +87,11 @@ export interface ReadMachine extends AppliedState {
     args: readonly Buffer[],
     nowMs: number,
   ): Reply | typeof CLOCK_BEHIND;
+  /**
+   * Returns `ReadMeter.nextExpiryMs` of the bucket's last `read`. Returns undefined unless this replica has the whole bucket, without
+   * damage.
+   */
+  getNextExpiryMs(bucketId: number): number | undefined;
   /** Resets the state left behind by a script that was interrupted during `read`. */
   abandonRead(bucketId: number): void;
 }

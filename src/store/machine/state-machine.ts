@@ -449,6 +449,12 @@ class StateMachine implements GroupStateMachine {
     return this.#sessions.hasOutcome(sessionToKey(session), sequence);
   }
 
+  getNextExpiryMs(bucketId: number): number | undefined {
+    const keyspace = this.#buckets.get(bucketId)?.keyspace;
+    const isWhole = this.#held.hasEverySlot && this.#held.areAllCurrent && keyspace?.hasDamage === false;
+    return isWhole ? keyspace.readMeter.nextExpiryMs : undefined;
+  }
+
   abandonRead(bucketId: number): void {
     const keyspace = this.#buckets.get(bucketId)?.keyspace;
     keyspace?.keepUndo(undefined);

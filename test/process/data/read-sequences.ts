@@ -1,6 +1,6 @@
 /** Source text for programs that read through the mailbox of a directory's node. */
 
-/** Defines `enterMailbox(bucket)`, which reads until a read has needed no message. */
+/** Defines `enterMailbox(bucket)`, which reads until a read has needed no message. Only the node answers a read with a bound on its staleness. */
 export const ENTER_MAILBOX = `import assert from 'node:assert/strict';
   import { Worker } from 'node:worker_threads';
   const { postMessage } = Worker.prototype;
@@ -14,7 +14,7 @@ export const ENTER_MAILBOX = `import assert from 'node:assert/strict';
   async function enterMailbox(bucket) {
     for (let before; before !== posted; ) {
       before = posted;
-      await bucket.get('key');
+      await bucket.get('key', { maxStalenessMs: 0 });
     }
   }`;
 

@@ -88,3 +88,17 @@ test('log time goes on when it sees the same timestamp again, and never falls be
 test('a new log takes the wall clock, although no peer has confirmed it', () => {
   expect(new LogTime(clusterTime(START_MS, ['n1', 'n2', 'n3']), 0).nextTimestamp(1000)).toBe(START_MS + 1000);
 });
+
+test('log time reports a step before it gives out a time after it, and none while it follows the monotonic clock', () => {
+  const cluster = { isAgreed: true, offsetMs: START_MS };
+  const time = new LogTime(cluster as ClusterTime, 0);
+  let steps = 0;
+  time.onStep = () => steps++;
+  time.at(0);
+  time.follow(time.nextTimestamp(500.5), 600);
+  time.at(HOUR_MS);
+  expect(steps).toBe(1);
+  cluster.offsetMs += 20;
+  time.at(HOUR_MS);
+  expect(steps).toBe(2);
+});

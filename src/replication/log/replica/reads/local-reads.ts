@@ -9,6 +9,7 @@
  */
 
 import { invariant } from '../../../../base/errors.js';
+import { quoinGet } from '../../../../commands/internal/quoin-get.js';
 import { quoinEvalRo } from '../../../../commands/internal/scripts/quoin-eval-ro.js';
 import type { Clock } from '../../../../env/env.js';
 import { ErrorReply, type Reply } from '../../../../keyspace/reply.js';
@@ -16,7 +17,7 @@ import type { NodeId } from '../../../../protocol/log-core.js';
 import type { ReadMachine } from '../../../../store/machine/roles.js';
 import { CLOCK_BEHIND } from '../../../../store/machine/roles.js';
 import { isSlowRead } from '../../../abandoned-requests.js';
-import { getReadPosition } from '../../../read-position.js';
+import { getReadPosition, type ReadPosition } from '../../../read-position.js';
 import { readWithScripts } from '../../scripts/script-reads.js';
 import { isMoved } from '../moved-slots.js';
 import { type PendingRequest, TranslatedRequest } from '../pending.js';
@@ -49,8 +50,8 @@ type ReadReplica = Pick<
 >;
 
 interface ReadParts {
-  readonly time: Pick<LogTime, 'at'>;
-  readonly clientTimes: Pick<ClientTimes, 'translate'>;
+  readonly time: Pick<LogTime, 'at' | 'onStep'>;
+  readonly clientTimes: Pick<ClientTimes, 'translate' | 'aheadOfClusterMs'>;
   readonly slowReads: Pick<SlowReads, 'hasReads' | 'admit'>;
   readonly diskWaits: Pick<DiskWaits, 'isActive' | 'prepareRead' | 'deferRead' | 'admitStaleRead'>;
   readonly replies: Pick<Replies, 'respondToRead' | 'respondAsFollower'>;
@@ -78,6 +79,9 @@ export class LocalReads {
     this.#machine = replica.machine;
     this.#clock = replica.host.env.clock;
     this.#parts = parts;
+    const { revisions } = replica.host.env;
+    // The application's thread counts the log's time by its own monotonic clock.
+    if (revisions !== undefined) parts.time.onStep = () => revisions.endEpoch();
   }
 
   get bufferedCount(): number {
@@ -243,7 +247,8 @@ export class LocalReads {
     const nowMs = this.#parts.time.at(this.#clock.monotonicMs());
     const replies = readWithScripts(this.#machine, this.#replica.host.scriptWatch, scripts, nowMs);
     later.next += replies.length - 1;
-    for (const [index, reply] of replies.entries()) this.#respondOrLog(scripts[index]!, reply);
+    for (const [index, reply] of replies.entries())
+      this.#respondOrLog(scripts[index]!, reply, getReadPosition(this.#replica));
   }
 
   #serveCurrent(request: PendingRequest): void {
@@ -257,12 +262,28 @@ export class LocalReads {
     }
     this.#parts.writes.noteAccess();
     const nowMs = this.#parts.time.at(this.#clock.monotonicMs());
-    this.#respondOrLog(request, this.#read(request, nowMs));
+    const reply = this.#read(request, nowMs);
+    const position = getReadPosition(this.#replica);
+    const hasRevisions = position !== undefined && this.#replica.host.env.revisions !== undefined;
+    this.#respondOrLog(request, reply, hasRevisions ? this.#addValidity(position, request, nowMs) : position);
   }
 
-  #respondOrLog(request: PendingRequest, reply: Reply | typeof CLOCK_BEHIND): void {
+  /** Must directly follow the read. */
+  #addValidity(position: ReadPosition, { bucketId, args }: PendingRequest, timeMs: number): ReadPosition {
+    const nextExpiryMs = this.#machine.getNextExpiryMs(bucketId);
+    if (nextExpiryMs === undefined) return position;
+    const behindMs = this.#replica.host.clientClock?.behindClusterMs(quoinGet, args) ?? 0;
+    const validity = { timeMs, nextExpiryMs, aheadMs: behindMs + this.#parts.clientTimes.aheadOfClusterMs };
+    const { logNumber, term, index, offset } = position;
+    return { logNumber, term, index, offset, validity };
+  }
+
+  #respondOrLog(
+    request: PendingRequest,
+    reply: Reply | typeof CLOCK_BEHIND,
+    position: ReadPosition | undefined,
+  ): void {
     if (reply !== CLOCK_BEHIND) {
-      const position = getReadPosition(this.#replica);
       if (isMoved(this.#machine, request, reply)) request.refuse('moved');
       else if (this.#replica.leading) this.#parts.replies.respondToRead(request, reply, position);
       else this.#parts.replies.respondAsFollower(request, reply, this.#replica.appliedIndex, position);
