@@ -130,6 +130,7 @@ const SHARED = {
   platform: 'node',
   format: 'esm',
   target: 'node26',
+  define: { Buffer: '$Buffer' },
   inject: ['scripts/node-globals.mjs'],
   external: Object.keys({ ...dependencies, ...peerDependencies }),
   // Packages in the older module format ask for Node's own modules by `require`, which ES modules do not have.
@@ -218,7 +219,13 @@ else await import('./all.js');
 
 /** Applications bundle the client, so each of its builds is one file without `import.meta` or `createRequire`. */
 const CLIENTS = [
-  { outfile: 'dist/src/client/index.js', format: 'esm', platform: 'node', inject: SHARED.inject },
+  {
+    outfile: 'dist/src/client/index.js',
+    format: 'esm',
+    platform: 'node',
+    define: SHARED.define,
+    inject: SHARED.inject,
+  },
   // These two import nothing, because browsers and edge runtimes have none of Node.js's modules.
   { outfile: 'dist/src/client/portable.js', format: 'esm', platform: 'neutral' },
   { outfile: 'dist/src/client/index.cjs', format: 'cjs', platform: 'neutral' },
@@ -242,7 +249,7 @@ await build({
   outbase: ROOT,
   outExtension: { '.js': '.cjs' },
   format: 'cjs',
-  define: { 'import.meta.url': 'urlOfThisFile' },
+  define: { ...SHARED.define, 'import.meta.url': 'urlOfThisFile' },
   banner: { js: "'use strict'; const urlOfThisFile = require('node:url').pathToFileURL(__filename).href;" },
   sourcemap: false,
 });
