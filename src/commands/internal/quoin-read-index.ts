@@ -72,7 +72,7 @@ export function parseEntryId(entry: Buffer): string | undefined {
   }
 }
 
-function toRowKey(rowPrefix: string, entry: Buffer): Buffer | undefined {
+export function toIndexedRowKey(rowPrefix: string, entry: Buffer): Buffer | undefined {
   const id = parseEntryId(entry);
   return id === undefined ? undefined : Buffer.from(rowPrefix + id);
 }
@@ -86,7 +86,7 @@ export function* listIndexStages(
   yield [query.catalogKey, ...keys];
   yield keys.flatMap((key) => {
     const entry = view.find(key);
-    return (entry && toRowKey(query.rowPrefix, entry.value)) ?? [];
+    return (entry && toIndexedRowKey(query.rowPrefix, entry.value)) ?? [];
   });
 }
 
@@ -108,7 +108,7 @@ export function readIndexPage(
     const key = keys[at]!;
     const entry = keyspace.find(key);
     if (entry === undefined) continue;
-    const rowKey = toRowKey(query.rowPrefix, entry.value);
+    const rowKey = toIndexedRowKey(query.rowPrefix, entry.value);
     if (rowKey === undefined) return undefined;
     const row = keyspace.find(rowKey);
     readBytes += key.length + entry.value.length + (row?.value.length ?? 0);

@@ -8,7 +8,11 @@ import { decodeIndexPage } from '../../base/encoding/index-page.js';
 import { findRangePrefix } from '../../base/key-range.js';
 import { toKeyCell, toPrefixCell } from '../../base/key-revisions.js';
 import { hash32 } from '../../base/slots.js';
-import { parseIndexQuery } from '../../commands/internal/quoin-read-index.js';
+import {
+  type IndexQuery,
+  parseIndexQuery,
+  toIndexedRowKey,
+} from '../../commands/internal/quoin-read-index.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { type CallResult, type CommandName, READ_COLLECTION } from '../packet.js';
 
@@ -55,23 +59,11 @@ export function hasReadId(id: string, command: CommandName, args: readonly Buffe
   return at === id.length;
 }
 
-export type IndexRead = Exclude<ReturnType<typeof parseIndexQuery>, ErrorReply>;
-
-/** Returns the key of the row that an entry of an index names, or undefined if the entry is malformed. */
-export function findRowKey({ rowPrefix }: IndexRead, entry: Buffer): Buffer | undefined {
-  try {
-    const id: unknown = JSON.parse(entry.toString('utf8'));
-    return typeof id === 'string' ? Buffer.from(rowPrefix + id) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
 export interface KeepableRead {
   /** The cells that the request names. There is at least one. */
   readonly cells: readonly number[];
   /** The reply to a read of an index also depends on the rows that it names. */
-  readonly index?: IndexRead;
+  readonly index?: IndexQuery;
 }
 
 /** Returns undefined if the reply is not kept, or if the node will reject the call. */
@@ -100,7 +92,7 @@ export function listReplyCells(
   if (reply === null) return undefined;
   const [page] = reply as readonly [Buffer];
   const rows = decodeIndexPage(page, 0).entries.map(({ entry }) =>
-    toKeyCell(findRowKey(index, entry.value)!),
+    toKeyCell(toIndexedRowKey(index.rowPrefix, entry.value)!),
   );
   return cells.concat(rows);
 }

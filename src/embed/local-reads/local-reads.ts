@@ -13,16 +13,15 @@ import { encodeIndexPage } from '../../base/encoding/index-page.js';
 import { getKeyMapping, type KeyMapping } from '../../base/key-mapping.js';
 import { type RevisionReader, toKeyCell } from '../../base/key-revisions.js';
 import { type Bytes, toBuffer } from '../../client/bucket/bucket.js';
+import { type IndexQuery, toIndexedRowKey } from '../../commands/internal/quoin-read-index.js';
 import { formatTableName } from '../../engine/disk/table-names.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { isMarked } from '../../types/collections/stored-value.js';
 import { type CallResult, type CommandName, READ_TO_KEEP } from '../packet.js';
 import {
   describeRead,
-  findRowKey,
   hashRead,
   hasReadId,
-  type IndexRead,
   type KeepableRead,
   listReplyCells,
   MAX_KEPT_REQUEST_BYTES,
@@ -330,10 +329,10 @@ export class LocalReader {
   }
 
   /** Makes the reply of `quoin.read-index` for one entry. */
-  #followEntry(lookup: Lookup, index: IndexRead): CallResult | undefined {
+  #followEntry(lookup: Lookup, index: IndexQuery): CallResult | undefined {
     const { key, catalogKey } = index;
     const entry = lookup.lease.stored.mapping.areTogether ? this.#readFile(lookup, key) : undefined;
-    const rowKey = entry && findRowKey(index, entry[0]);
+    const rowKey = entry && toIndexedRowKey(index.rowPrefix, entry[0]);
     const row = rowKey && this.#readFile(lookup, rowKey);
     const catalog = row === undefined ? undefined : this.#readShared(lookup, catalogKey);
     if (catalog === undefined) return undefined;
