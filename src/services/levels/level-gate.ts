@@ -84,7 +84,7 @@ export function refusesRelease(
         'WRONG_VERSION',
         `node '${id}' runs Quoin ${release.version}, which cannot share a cluster with Quoin ${version}`,
         {
-          remedy: `Stop all nodes, then start them with ${version}. Or start this node with its previous version again, and upgrade the cluster to 0.9 first.`,
+          remedy: `Stop all nodes of 0.8 or earlier, then start them with ${version}. Or start this node with its previous version again, and upgrade the cluster to 0.9 first.`,
         },
       ),
     );
