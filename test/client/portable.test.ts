@@ -17,6 +17,7 @@ test('the client loads without Node.js modules, and works over fetch', async () 
     entryPoints: ['src/client/index.ts'],
     bundle: true,
     platform: 'neutral',
+    mainFields: ['module', 'main'],
     format: 'iife',
     globalName: 'quoin',
     write: false,

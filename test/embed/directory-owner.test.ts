@@ -1,6 +1,6 @@
 /** Which node serves a directory, and for how long its lock is held. The nodes have scripted threads. */
 import { EventEmitter } from 'node:events';
-import { mkdirSync, realpathSync } from 'node:fs';
+import { realpathSync, writeFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { setImmediate as nextIteration } from 'node:timers/promises';
@@ -39,7 +39,7 @@ let threads: ScriptedThread[];
 
 beforeEach(() => {
   directory = realpathSync(createTestDirectory());
-  mkdirSync(join(directory, 'log'));
+  writeFileSync(join(directory, 'log.end'), '');
   threads = [];
 });
 
