@@ -33,3 +33,12 @@ test('a closed directory has no log, and no pages of deleted keys', async () => 
   expect(String(await third.bucket().get('key:0'))).toBe(VALUE);
   expect(await third.bucket().get('key:1')).toBeUndefined();
 });
+
+test('a directory with many small keys in the engine memory gives back its log within a close', async () => {
+  const directory = createTestDirectory();
+  const db = new Quoin(directory, { buckets: [{ name: 'sessions', engine: 'memory' }] });
+  const entries = Array.from({ length: 10_000 }, (_, number) => [`${number}`, 'v'.repeat(300)] as const);
+  await db.bucket('sessions').setMany(entries);
+  await db.close();
+  expect(measure(join(directory, 'log'))).toBeLessThan(MIB);
+});

@@ -13,7 +13,7 @@
 import { asError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
-import type { EngineHost } from '../../engine/engine-host.js';
+import type { EngineHost, HostedTable } from '../../engine/engine-host.js';
 import type { Clock } from '../../env/env.js';
 import type { Checkpointer } from '../../replication/checkpointer.js';
 import type { ConditionWaiter } from '../../replication/condition-waiter.js';
@@ -27,6 +27,7 @@ const MIN_LOG_SHARE = 1 / 8;
 const MIN_RECLAIMED_SHARE = 1 / 4;
 /** About what the data file needs for a record besides its key and value. */
 const RECORD_OVERHEAD_BYTES = 64;
+const READ_STEP_MS = 5;
 /** The pause after each step of reading while the node may get requests. */
 const READ_PAUSE_MS = 15;
 /** Old segments are removed in the background, which a stop waits for this long. */
@@ -70,7 +71,7 @@ export class Tidier {
   async finish(timeoutMs: number): Promise<void> {
     const { clock, conditions, engines, log } = this.#parts;
     const affordableBytes = Math.max(LIMITS.minTidiedBytes, log.statistics().bytesWritten) / MIN_LOG_SHARE;
-    if (this.#measureFileBytes() > Math.min(affordableBytes, LIMITS.maxTidiedAtStopBytes)) return;
+    if (this.#estimateStoreBytes() > Math.min(affordableBytes, LIMITS.maxTidiedAtStopBytes)) return;
     this.#isStopping = true;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const isOver = (): boolean => !this.#isRunning || engines.blockingError !== undefined;
@@ -85,6 +86,18 @@ export class Tidier {
     return this.#parts.engines.storeFile?.usage.measureFileBytes() ?? 0;
   }
 
+  #estimateRecordBytes(): number {
+    let bytes = 0;
+    for (const { engine } of this.#parts.engines.storedTables().values())
+      bytes += engine.dataBytes() + RECORD_OVERHEAD_BYTES * engine.keyCount();
+    return bytes;
+  }
+
+  /** How much has to be read back. The engines `memory` and `rocksdb` keep their records outside the data file. */
+  #estimateStoreBytes(): number {
+    return Math.max(this.#measureFileBytes(), this.#estimateRecordBytes());
+  }
+
   #estimateReclaimableBytes(): number {
     return this.#parts.engines.storeFile?.usage.estimateReclaimableBytes() ?? 0;
   }
@@ -96,18 +109,15 @@ export class Tidier {
 
   /** The file shows deletions only after a checkpoint, but the engines count them at once. */
   #isMostlyDeleted(): boolean {
-    let recordBytes = 0;
-    for (const { engine } of this.#parts.engines.storedTables().values())
-      recordBytes += engine.dataBytes() + RECORD_OVERHEAD_BYTES * engine.keyCount();
     const fileBytes = this.#measureFileBytes() - this.#unreclaimedBytes;
-    return fileBytes > 4 * recordBytes + 2 * LIMITS.minTidiedBytes;
+    return fileBytes > 4 * this.#estimateRecordBytes() + 2 * LIMITS.minTidiedBytes;
   }
 
   #isWorthwhile(): boolean {
     const { sizeBytes, bytesWritten } = this.#parts.log.statistics();
     // What the last round has left is kept for a reason, and another round would leave it too.
     const newBytes = this.#roundAtBytes === undefined ? sizeBytes : bytesWritten - this.#roundAtBytes;
-    const minBytes = Math.max(LIMITS.minTidiedBytes, MIN_LOG_SHARE * this.#measureFileBytes());
+    const minBytes = Math.max(LIMITS.minTidiedBytes, MIN_LOG_SHARE * this.#estimateStoreBytes());
     if (Math.min(sizeBytes, newBytes) >= minBytes) return true;
     return newBytes > 0 && (this.#isSparse() || this.#isMostlyDeleted());
   }
@@ -147,11 +157,14 @@ export class Tidier {
 
   /** Resolves to whether all records are intact. Damage is repaired as after any scrub. */
   async #readBack(): Promise<boolean> {
-    const { clock, engines, conditions, onDamaged } = this.#parts;
+    const { clock, engines, onDamaged } = this.#parts;
+    const loaded = new Set<string>();
+    for (const [name, table] of engines.storedTables()) if (await this.#loadsIntact(table)) loaded.add(name);
+    const storedTables = () => new Map([...engines.storedTables()].filter(([name]) => !loaded.has(name)));
     let isIntact = true;
     const scrubber = new Scrubber({
       clock,
-      engines,
+      engines: { storedTables },
       intervalMs: 0,
       share: 1,
       onDamaged: (...damage) => {
@@ -159,10 +172,32 @@ export class Tidier {
         onDamaged(...damage);
       },
     });
-    for (const _ of scrubber.readAll()) {
-      await new Promise<void>((resolve) => clock.setTimer(this.#isStopping ? 0 : READ_PAUSE_MS, resolve));
-      if (conditions.isStopped) return false;
-    }
+    for (const _ of scrubber.readAll()) if (!(await this.#pause())) return false;
     return isIntact && [...engines.storedTables().values()].every(({ engine }) => engine.damage.size === 0);
+  }
+
+  /** Reads the files of a `memory` table once, as a start does. The scrubber would read a whole file for each of its slots. */
+  async #loadsIntact({ disk }: HostedTable): Promise<boolean> {
+    let isIntact = true;
+    const skip = (): void => {};
+    const fail = (): void => {
+      isIntact = false;
+    };
+    const blocks = disk?.load?.({ put: skip, remove: skip, clear: skip, damaged: fail, unreadable: fail });
+    if (blocks === undefined || this.#parts.conditions.isStopped) return false;
+    let pauseAtMs = this.#parts.clock.monotonicMs() + READ_STEP_MS;
+    for (const _ of blocks) {
+      if (this.#parts.clock.monotonicMs() < pauseAtMs) continue;
+      if (!(await this.#pause())) return false;
+      pauseAtMs = this.#parts.clock.monotonicMs() + READ_STEP_MS;
+    }
+    return isIntact;
+  }
+
+  /** Resolves to whether the node still runs. */
+  async #pause(): Promise<boolean> {
+    const { clock, conditions } = this.#parts;
+    await new Promise<void>((resolve) => clock.setTimer(this.#isStopping ? 0 : READ_PAUSE_MS, resolve));
+    return !conditions.isStopped;
   }
 }

@@ -88,3 +88,17 @@ test('a record that the disk has garbled is repaired before the log goes', async
   await world.startAll(OPTIONS);
   await expectAllKeys(world);
 });
+
+test('a short log is no reason to read back a large bucket of the engine memory', async () => {
+  const world = new NodeWorld('tidier', 1);
+  const [node] = await world.startAll({ buckets: [{ ...SPREAD_BUCKET, engine: 'memory' }] });
+  const write = async (count: number): Promise<void> => {
+    for (let number = 0; number < count; number++)
+      await world.run(node!, ['SET', `key-${number}`, toValue('')], IN_BUCKET);
+    await world.pass(70_000);
+  };
+  await write(160);
+  expect(measureLog(world)).toBeLessThan(MIB);
+  await write(13);
+  expect(measureLog(world)).toBeGreaterThan(MIB);
+});
