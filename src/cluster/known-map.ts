@@ -29,6 +29,9 @@ const FIRST_MAP_REMEDY =
 const NEWEST_MAP_REMEDY =
   'Undo the change, or put in its place the newest-map.json of another node of this cluster (its cluster.json, when it has no newest-map.json): all nodes have the same map. Do not remove it: buckets that it alone names would be removed too.';
 
+/** A departure matters only while a request for that node's admission may be in flight. */
+const MAX_DEPARTURES = 1000;
+
 const NO_BUCKETS: ReadonlyMap<number, BucketDescription> = new Map();
 
 /** The maps with which a restarted node begins. */
@@ -81,6 +84,8 @@ export class KnownMap {
   #unstoredBuckets = NO_BUCKETS;
   #first: ClusterMap | undefined;
   #incarnations: ReadonlyMap<NodeId, string> = new Map();
+  /** For the incarnations that have left most recently, the epoch of the first map without them. */
+  readonly #departures = new Map<string, number>();
   readonly #earlier = new EarlierMaps();
   /** Buckets by id, including the ids of buckets that were merged into them. */
   bucketsById: ReadonlyMap<number, BucketDescription> = new Map();
@@ -207,6 +212,20 @@ export class KnownMap {
     });
   }
 
+  /** Returns whether this node has seen that incarnation leave in a map after `epoch`. */
+  hasLeftAfter(incarnation: string, epoch: number): boolean {
+    return (this.#departures.get(incarnation) ?? 0) > epoch;
+  }
+
+  #noteDepartures(formerMembers: ReadonlyMap<NodeId, string>, epoch: number): void {
+    for (const [id, incarnation] of formerMembers)
+      if (!this.#incarnations.has(id)) this.#departures.set(incarnation, epoch);
+    for (const oldest of this.#departures.keys()) {
+      if (this.#departures.size <= MAX_DEPARTURES) break;
+      this.#departures.delete(oldest);
+    }
+  }
+
   /** Makes `map` the current map. Returns false, and changes nothing, if the current map is at least as new. */
   update(map: ClusterMap): boolean {
     if (this.#map !== undefined && map.epoch <= this.#map.epoch) return false;
@@ -216,7 +235,9 @@ export class KnownMap {
     for (const id of buckets.keys()) this.droppedBuckets.delete(id);
     if (this.#map !== undefined) this.#earlier.keep(this.#map);
     this.#map = map;
+    const members = this.#incarnations;
     this.#incarnations = new Map(map.nodes.map(({ id, incarnation }) => [id, incarnation]));
+    this.#noteDepartures(members, map.epoch);
     this.bucketsById = buckets;
     this.#noteDropped(before);
     this.bucketsByName = new Map(map.buckets.map((bucket) => [bucket.name, bucket]));

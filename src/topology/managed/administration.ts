@@ -6,6 +6,7 @@
 import type { UserDescription } from '../../access/user.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { KnownMap } from '../../cluster/known-map.js';
 import { withoutRelease } from '../../cluster/level-changes.js';
 import type { GroupDescription, NodeDescription, OwnedSlots, SlotMigration } from '../../cluster/map.js';
 import {
@@ -15,6 +16,7 @@ import {
   type MapChange,
   type MapResponse,
   type MigrationReport,
+  refused,
   unwrapBucket,
   unwrapGroup,
   unwrapLevel,
@@ -32,8 +34,7 @@ import type { MapDecider } from './map-replica.js';
 
 const REPEAT_MS = 200;
 
-interface WaitingChange {
-  readonly change: MapChange;
+interface WaitingChange extends Omit<AdministrationMessage, 'requestId'> {
   /** True once a node may have made the change. */
   sent: boolean;
   /** A stall counts for this limit. The caller may have gone on at another node, and a late change could undo newer ones. */
@@ -44,6 +45,8 @@ interface WaitingChange {
 interface AdministrationMessage {
   readonly requestId: string;
   readonly change: MapChange;
+  /** For an admission: the epoch of the sender's map when the newcomer asked. A node of 0.9 neither sends nor reads it. */
+  readonly askedAtEpoch?: number | undefined;
 }
 
 interface AdministrationReply {
@@ -56,6 +59,7 @@ export interface AdministrationHost {
   readonly env: Env;
   readonly self: { readonly id: NodeId };
   readonly peers: PeerHub;
+  readonly known: Pick<KnownMap, 'hasLeftAfter'>;
   /** The leader of group 0, as far as this node knows. */
   mapLeader(): NodeId | undefined;
 }
@@ -98,9 +102,10 @@ export class Administration {
     return this.#submit({ change: 'renew-node', node, replaces }, unwrapNode);
   }
 
-  addNode(node: NodeDescription): Promise<NodeDescription> {
+  addNode(node: NodeDescription, askedAtEpoch?: number): Promise<NodeDescription> {
     // The entry itself says that the node joined, because nodes in logs of earlier versions have joined without this mark.
-    return this.#submit({ change: 'add-node', node: { ...withoutRelease(node), joined: true } }, unwrapNode);
+    const joined = { ...withoutRelease(node), joined: true } as const;
+    return this.#submit({ change: 'add-node', node: joined }, unwrapNode, askedAtEpoch);
   }
 
   removeNode(id: NodeId): Promise<NodeDescription> {
@@ -167,7 +172,11 @@ export class Administration {
     return this.#submit({ change: 'configure-node', node }, unwrapNode);
   }
 
-  #submit<Result>(change: MapChange, unwrap: (response: MapResponse) => Result): Promise<Result> {
+  #submit<Result>(
+    change: MapChange,
+    unwrap: (response: MapResponse) => Result,
+    askedAtEpoch?: number,
+  ): Promise<Result> {
     return new Promise((resolve, reject) => {
       if (this.#requests.size >= LIMITS.maxBuckets) {
         reject(new QuoinError('OVERLOADED', 'too many changes of the cluster map are in flight'));
@@ -175,6 +184,7 @@ export class Administration {
       }
       const waiting: WaitingChange = {
         change,
+        askedAtEpoch,
         sent: false,
         sendUntilMs: this.#host.env.clock.monotonicMs() + LIMITS.requestTimeoutMs,
         settle: (response) => {
@@ -202,22 +212,33 @@ export class Administration {
 
   /** Handles a peer's request for a change, as the leader of group 0. */
   receive(from: NodeId, body: Buffer): void {
-    const { requestId, change } = JSON.parse(body.toString('utf8')) as AdministrationMessage;
-    this.decider?.propose({
-      requestId,
-      change,
-      respond: (response) => {
-        const reply: AdministrationReply = { requestId, answer: response };
-        this.#host.peers.sendMessage(
-          from,
-          MESSAGE.administrationReply,
-          0,
-          Buffer.from(JSON.stringify(reply), 'utf8'),
-        );
-      },
-      // The requesting node retries, and by then there is a leader.
-      refuse: () => {},
+    const message = JSON.parse(body.toString('utf8')) as AdministrationMessage;
+    this.#propose(message, (response) => {
+      const reply: AdministrationReply = { requestId: message.requestId, answer: response };
+      this.#host.peers.sendMessage(
+        from,
+        MESSAGE.administrationReply,
+        0,
+        Buffer.from(JSON.stringify(reply), 'utf8'),
+      );
     });
+  }
+
+  /**
+   * Each member that hears a newcomer asks for its admission, and a late request would bring back a node that has left and
+   * stopped. A node that still wants to join asks again.
+   */
+  #propose(
+    { requestId, change, askedAtEpoch }: AdministrationMessage,
+    respond: (response: MapResponse) => void,
+  ): void {
+    const isOutdated =
+      change.change === 'add-node' &&
+      askedAtEpoch !== undefined &&
+      this.#host.known.hasLeftAfter(change.node.incarnation, askedAtEpoch);
+    if (isOutdated) respond(refused('TIMEOUT', 'the node has left since it asked to join').answer);
+    // After a refusal the requesting node retries, and by then there is a leader.
+    else this.decider?.propose({ requestId, change, respond, refuse: () => {} });
   }
 
   receiveReply(body: Buffer): void {
@@ -226,20 +247,18 @@ export class Administration {
   }
 
   #send(requestId: string, waiting: WaitingChange): boolean {
-    const { change } = waiting;
+    const message: AdministrationMessage = {
+      requestId,
+      change: waiting.change,
+      askedAtEpoch: waiting.askedAtEpoch,
+    };
     const leader = this.#host.mapLeader();
     if (leader === undefined || this.#host.env.clock.monotonicMs() >= waiting.sendUntilMs) return false;
     if (leader === this.#host.self.id) {
       waiting.sent = true;
-      this.decider?.propose({
-        requestId,
-        change,
-        respond: (response) => this.#requests.take(requestId)?.settle(response),
-        refuse: () => {},
-      });
+      this.#propose(message, (response) => this.#requests.take(requestId)?.settle(response));
       return true;
     }
-    const message: AdministrationMessage = { requestId, change };
     const body = Buffer.from(JSON.stringify(message), 'utf8');
     if (!this.#host.peers.sendMessage(leader, MESSAGE.administration, 0, body)) return false;
     waiting.sent = true;

@@ -84,9 +84,10 @@ export class Admissions {
 
   #add(node: NodeDescription): void {
     this.#admitting.add(node.id);
+    const askedAtEpoch = this.#host.known.current?.epoch;
     this.#callBacks
       .reach(node)
-      .then(() => this.#admit(node))
+      .then(() => this.#admit(node, askedAtEpoch))
       .then(() => {
         this.#rejections.delete(node.id);
         this.#host.logger.info({ peer: node.id, address: node.grpc }, 'a node has joined the cluster');
@@ -109,8 +110,8 @@ export class Admissions {
    * Adds the newcomer. It has responded at its address, so an ephemeral node that the map lists there is gone, and is removed
    * first.
    */
-  #admit(node: NodeDescription): Promise<NodeDescription> {
-    const add = (): Promise<NodeDescription> => this.#administration.addNode(node);
+  #admit(node: NodeDescription, askedAtEpoch: number | undefined): Promise<NodeDescription> {
+    const add = (): Promise<NodeDescription> => this.#administration.addNode(node, askedAtEpoch);
     const former = this.#host.known.current?.nodes.find(({ grpc }) => grpc === node.grpc);
     if (former === undefined || former.id === node.id || !isEphemeralId(former.id)) return add();
     return this.#administration.removeNode(former.id).then(add, (error: unknown) => {

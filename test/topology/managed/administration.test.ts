@@ -15,6 +15,7 @@ class Fixture {
   leader: string | undefined;
   readonly hub = quietHub(this.env);
   readonly administration = new Administration({
+    known: { hasLeftAfter: () => false },
     env: this.env,
     self: { id: 'n1' },
     peers: this.hub,
