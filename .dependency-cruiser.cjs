@@ -35,7 +35,8 @@ const PUBLIC_FILES = {
     env system-errors real/(clock directory-lock disk disk-errors exit-guard git-ignore grpc-network index memory open-files
     permissions quiet-collection random watchdog) real/background/(file-threads off-pool peer-lookup)
     real/locking/(held-lock lock-file)
-    real/platform/(busy-files kernel-lock lmdb-checks local-endpoint local-socket process-control processes sync-directory system)`,
+    real/platform/(busy-files kernel-lock lmdb-checks local-endpoint local-socket port-owners process-control processes
+    processor sync-directory system)`,
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core
     damaged-state durable-state types) primary/(appointment core log-repair state) quorum/(codec core replica-parts types) raft/(codec core
@@ -54,7 +55,8 @@ const PUBLIC_FILES = {
     chunked-string) stream/(stream stream-group stream-id)`,
   commands: `
     arity command-keys command-levels cursor definition key-use noted-events registry shapes internal/(chunks
-    condition locks quoin-atomic quoin-check-range quoin-count-keys quoin-delete quoin-get quoin-list quoin-put quoin-read-index
+    condition locks quoin-atomic quoin-check-range quoin-count-keys quoin-count-rows quoin-merge-index quoin-read-rows
+    quoin-delete quoin-get quoin-list quoin-put quoin-read-index
     quoin-range quoin-size quoin-version quoin-watch range-page range-query transaction)
     internal/buckets/(quoin-deny quoin-evict quoin-expire quoin-remove-all) internal/restore/checks internal/scripts/*
     keys/(copy dbsize exists expire flushall flushdb memory-usage type) stream/(events quoin-take-jobs xadd) string/(get getdel incrby)`,
@@ -88,7 +90,7 @@ const PUBLIC_FILES = {
     compactor disk-space-monitor pending-deletions tidier) log-repair/(log-repair lost-records small-files uncut-log)
     mirror/(mirror store-copy)`,
   services: `
-    backup/(format index set-aside-directory) blocking/(wait waits) levels/(cluster-level level-gate peer-releases) pubsub/(channels
+    backup/(format index set-aside-directory) blocking/(wait waits) levels/(cluster-level earlier-releases level-gate peer-releases) pubsub/(channels
     key-events map-barrier subscriptions) rebalance/(periodic-balance rebalancer types) watch/(index watch)`,
   node: `
     create-node ensure-bucket lifecycle node types written-keys configured/user-plan directory/(empty-directory identity)
@@ -111,7 +113,7 @@ const PUBLIC_FILES = {
     command-call stream-types types) discovery/(node-identity node-selector node-urls reachability seeds tunnels url-credentials)
     lazy/(base-quoin lazy-store process-hold substitution url-quoin)
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
-    near-caches options) queues/(permanent-job-error producer types) tables/(lookups/conditions types) transactions/(outer-calls run step types) transport/(attempts
+    near-caches options) queues/(permanent-job-error producer retry-job-error types) tables/(lookups/conditions types) transactions/(outer-calls run step types) transport/(attempts
     call-dispatcher caller-clock http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader
     single-request tls)`,
 };

@@ -9,8 +9,8 @@ import type { ElementJson, JsonBytes } from '../api/status/key-details.js';
 import { jsonToBytes, parseKey, toJsonBytes, toLatin1, visibleKey } from './bytes.js';
 import {
   areBytesEqual,
-  type KeylessCommand,
   type CollectionKind,
+  type KeylessCommand,
   type RemoteCollection,
   type StoredElement,
 } from './collection.js';

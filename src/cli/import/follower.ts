@@ -190,7 +190,8 @@ export class StreamFollower {
     const { job, targets } = this.#options;
     const bucket = await targets.claim(database);
     if (bucket !== undefined) return bucket;
-    if (job.skipsUnsupported) job.warn(`leaving out the keys of database ${database}, for which there is no bucket`);
+    if (job.skipsUnsupported)
+      job.warn(`leaving out the keys of database ${database}, for which there is no bucket`);
     else {
       const unsupported = new UnsupportedKeys();
       for (const key of keys) unsupported.addWithoutBucket(database, key);
