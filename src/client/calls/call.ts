@@ -1,5 +1,7 @@
 /** A call that `CallDispatcher` sends to the cluster. */
+
 import { QuoinError } from '../../base/errors.js';
+import type { NodeAddress } from '../discovery/node-selector.js';
 import type { Attempt } from '../transport/attempts.js';
 import { parseProblemResponse } from '../transport/http-errors.js';
 import { type HttpRequest, type HttpResponse, NoResponseError } from '../transport/http-exchange.js';
@@ -46,6 +48,11 @@ export abstract class ClientCall<Result> {
   /** Whether an attempt stays open after its idle timeout, so that its response still counts while other nodes are tried. */
   get isHedged(): boolean {
     return false;
+  }
+
+  /** The node to try first over HTTP. */
+  get preferredNode(): NodeAddress | undefined {
+    return undefined;
   }
 
   /** Rejects with a `QuoinError` if the node returns an error, and with `NoResponseError` if it does not respond. */

@@ -1,9 +1,13 @@
 /** A command of a typed handle over the network: `QUOIN.CALL` over the Redis protocol, `POST /v1/commands/{bucket}` over HTTP. */
+
 import { type PlainReply, replyToJson } from '../../base/encoding/plain-reply.js';
 import { decodeJsonBytes, formatQuery } from '../calls/http-encoding.js';
 import { type EncodedBucketArgs, KeyCall, TOKEN_OPTION } from '../calls/key-call.js';
+import type { NodeAddress } from '../discovery/node-selector.js';
+import type { Attempt } from '../transport/attempts.js';
 import { parseJsonObject, parseProblemResponse } from '../transport/http-errors.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import type { HttpTransport } from '../transport/http-transport.js';
 import { parseErrorReply } from '../transport/resp-errors.js';
 import { RespError, type RespValue } from '../transport/resp-reader.js';
 import type { RequestWriter } from '../transport/resp-writer.js';
@@ -68,6 +72,17 @@ export class CollectionCommandCall extends KeyCall<PlainReply> {
 
   override get idleTimeoutMs(): number | undefined {
     return this.#command.hedgeAfterMs;
+  }
+
+  override get preferredNode(): NodeAddress | undefined {
+    return this.#command.affinity?.node;
+  }
+
+  override async attempt(http: HttpTransport, attempt: Attempt): Promise<PlainReply> {
+    const reply = await super.attempt(http, attempt);
+    const { affinity } = this.#command;
+    if (affinity !== undefined) affinity.node = attempt.node;
+    return reply;
   }
 
   write(writer: RequestWriter, requestId: WriteRequestId | undefined): void {

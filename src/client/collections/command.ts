@@ -2,9 +2,11 @@
  * The interface between typed handles and a bucket: running a Redis command on a key. Every transport implements it without
  * knowing about the handles.
  */
+
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import type { Bucket, ChangeOptions } from '../bucket/bucket.js';
 import { unexpectedResponse } from '../calls/call.js';
+import type { NodeAddress } from '../discovery/node-selector.js';
 import type { ApplicationClock } from '../timers.js';
 
 export interface EncodedCommand {
@@ -21,6 +23,8 @@ export interface CollectionCommand extends EncodedCommand {
   readonly isBulky?: boolean;
   /** An idempotent command with a deadline is also sent to another node after this long, and the first reply counts. */
   readonly hedgeAfterMs?: number;
+  /** Commands that share this object go first to the node that has answered the last one, whose address the transport keeps here. */
+  readonly affinity?: { node?: NodeAddress };
 }
 
 export interface CollectionCommandRunner extends Pick<Bucket, 'delete'> {

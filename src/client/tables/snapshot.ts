@@ -35,9 +35,14 @@ export async function* readRowPages(
 ): AsyncIterable<readonly FollowedEntry[]> {
   const [key = NOTHING, ...others] = names.map((name) => Buffer.from(`table:${name}:row:`));
   let name: Buffer = NOTHING;
+  // In a bucket without a leader, only the node that has begun the snapshot has it.
+  const affinity = {};
   const request = (action: string, from: Buffer, options?: CallOptions) => {
     const args = [key, Buffer.from(action), name, from, ...others];
-    return runner.runCommand({ name: 'QUOIN.READ-ROWS', key, args, isWrite: false, isBulky: true }, options);
+    return runner.runCommand(
+      { name: 'QUOIN.READ-ROWS', key, args, isWrite: false, isBulky: true, affinity },
+      options,
+    );
   };
   try {
     for (let from: Buffer | undefined = NOTHING; from !== undefined;) {

@@ -364,7 +364,9 @@ export class CallDispatcher {
           : (call.idleTimeoutMs ?? this.attemptTimeoutMs),
         signal: ending.signal,
         preferred:
-          call instanceof CommitCall ? this.links?.findLeaderAddress(call, performance.now()) : undefined,
+          call instanceof CommitCall
+            ? this.links?.findLeaderAddress(call, performance.now())
+            : call.preferredNode,
         timeSource: call.needsVersion && this.#options.connectsToLeaders !== false ? this.nodes : undefined,
       }).run();
     } finally {

@@ -26,7 +26,7 @@ export interface SnapshotKeySpace extends KeySpace {
   readonly engine: Engine;
   readonly logNumber: number | undefined;
   readonly nowMs: number;
-  readonly clockBehind: boolean;
+  clockBehind: boolean;
   getKeyHash(key: Buffer): number;
   noteClock(expiresAtMs: number): void;
   walkOrder(range: KeyRange, isReverse: boolean, visitor: (key: Buffer) => boolean): boolean;

@@ -4,6 +4,7 @@
  *
  * Invariant: their number, their idle time and the sum of their saved records are bounded. Writes never wait for a reader.
  */
+import { toKeyRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { PrefixPage, PrefixQuery } from '../../keyspace/prefix-reads.js';
@@ -59,10 +60,14 @@ export class PrefixSnapshots {
 
   #begin(keyspace: SnapshotKeySpace, query: PrefixQuery): PrefixPage | ErrorReply {
     const snapshot = new PrefixSnapshot(keyspace, query.prefixes);
-    const page = snapshot.readPage(query.from);
-    // A read that is ahead of the log's time runs again as an entry.
-    if (query.action === 'latest' || page.next === undefined || keyspace.clockBehind)
-      return { ...page, name: '' };
+    let page = snapshot.readPage(query.from);
+    if (query.action === 'latest' || page.next === undefined) return { ...page, name: '' };
+    // A read that is ahead of the log's time runs again as an entry, which would open a snapshot on every replica. So the rows are
+    // left to the next request.
+    if (keyspace.clockBehind) {
+      page = { records: [], next: toKeyRange({ prefix: query.prefixes[0]!, from: query.from }).from };
+      keyspace.clockBehind = false;
+    }
     if (this.#open.size >= LIMITS.maxOpenSnapshots)
       return ErrorReply.of('OVERLOADED', `this node has ${LIMITS.maxOpenSnapshots} open snapshots of tables`);
     // Another node, or this one after a restart, can give the same name only to the same moment.

@@ -88,6 +88,15 @@ describe('a snapshot', () => {
     await expect(finish()).rejects.toMatchObject(ABORTED);
   });
 
+  test('does not begin through the log beside a row that has just expired, since followers would keep it open', async () => {
+    await accounts.set({ id: 1, note: 'expires' }, { ttlMs: 1000 });
+    store.machine.nowMs += 2000;
+    const read = vi.spyOn(PrefixSnapshots.prototype, 'read');
+    onTestFinished(() => read.mockRestore());
+    expect(await collect(bucket.snapshot([accounts]))).toHaveLength(20);
+    expect(read.mock.calls.filter(([, { action }]) => action === 'begin')).toHaveLength(1);
+  });
+
   test('needs the right to read all rows of its tables, and no other', async () => {
     store.users = [userWith('reader', 'secret', '+get +scan %R~table:accounts:* %R~table:orders:row:n*')];
     onTestFinished(() => {
@@ -183,4 +192,16 @@ test('a snapshot in a cluster lasts through writes, and is aborted when its lead
   await cluster.kill(await cluster.leader());
   await expect(finishLate()).rejects.toMatchObject(ABORTED);
   expect(await accounts.count()).toBe(1099);
+});
+
+test('a client with several nodes reads a whole snapshot of a bucket in which every replica serves reads', async () => {
+  await using cluster = await createTestCluster({
+    buckets: [{ name: 'sites', replication: 'mencius', keys: 'together' }],
+  });
+  const client = connect({ nodes: cluster.nodes.map(({ url }) => url) });
+  onTestFinished(() => client.close());
+  const bucket = client.bucket('sites');
+  const { accounts } = declare(bucket);
+  await accounts.setMany(createAccounts(1001));
+  expect(await collect(bucket.snapshot([accounts]))).toHaveLength(1001);
 });
