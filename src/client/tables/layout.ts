@@ -18,7 +18,7 @@ import { hasFields } from '../json/values.js';
 import { KnownOptions } from '../known-options.js';
 import { checkStructureName } from '../transactions/structures.js';
 import { getIndexFields, IndexField, looksLikePath } from './indexes/fields.js';
-import { encodeIndexTuple, encodeTuple, quoteTuple, toKeyScalar } from './tuples.js';
+import { encodeIndexTuple, encodeTuple, quoteTuple, toKeyScalar, tryDecodePart } from './tuples.js';
 import type { TableOptions, TableShape } from './types.js';
 
 export type StoredFields = Readonly<Record<string, unknown>>;
@@ -290,8 +290,16 @@ export class TableLayout {
     return `${this.entryPrefix}${name}:`;
   }
 
-  /** Returns the entries that a row has in the index, each once. A value that no key can hold has none. */
-  listEntries(index: IndexDefinition, id: string, row: StoredFields | undefined): IndexEntry[] {
+  /**
+   * Returns the entries that a row has in the index, each once. A value that no key can hold has none. With `wantedKey`, it may leave
+   * out the others, which saves encoding each element of an array.
+   */
+  listEntries(
+    index: IndexDefinition,
+    id: string,
+    row: StoredFields | undefined,
+    wantedKey?: string,
+  ): IndexEntry[] {
     if (row === undefined) return [];
     let keys = [this.toIndexPrefix(index.name)];
     let isNull = false;
@@ -304,7 +312,9 @@ export class TableLayout {
       const values = field.listValues(row);
       isNull ||= values.length === 0;
       if (isNull && index.nulls === undefined) return [];
-      const scalars = values.length === 0 ? [null] : [...new Set(values.map(toKeyScalar))];
+      const wanted = values.length > 1 ? wantedKey && tryDecodePart(wantedKey, keys[0]?.length) : undefined;
+      const kept = wanted === undefined ? values : values.filter((value) => toKeyScalar(value) === wanted);
+      const scalars = values.length === 0 ? [null] : [...new Set(kept.map(toKeyScalar))];
       const parts = scalars.filter((part) => part !== undefined).map((part) => encodeIndexTuple([part]));
       keys = keys.flatMap((key) => parts.map((part) => key + part));
     }
@@ -313,7 +323,7 @@ export class TableLayout {
   }
 
   hasEntry(index: IndexDefinition, id: string, row: StoredFields | undefined, key: string): boolean {
-    return this.listEntries(index, id, row).some((entry) => entry.key === key);
+    return this.listEntries(index, id, row, key).some((entry) => entry.key === key);
   }
 
   /** Each write creates a missing catalog. So a table without one has no rows, and all its indexes are ready. */

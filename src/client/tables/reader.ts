@@ -31,6 +31,8 @@ interface RowQuery {
 const DEFAULT_PAGE_ROWS = 100;
 /** Bounds the reads that one `getMany` has in flight. */
 const CONCURRENT_READS = 1000;
+/** A loop over the elements of arrays remembers an entry of this many rows. */
+const REMEMBERED_ROWS = 10_000;
 
 /** Ends the pages after `limit` rows. */
 async function* limitPages(pages: AsyncIterable<FoundRow[]>, limit: number): AsyncIterable<FoundRow[]> {
@@ -240,8 +242,15 @@ export class TableReader {
   listIds(index: DeclaredIndex | undefined, options: UncheckedRowRange) {
     checkBucketOptions('table.clear', options);
     const { pages, limit, selection } = this.#findRows(index, options, 'clear');
+    const { staleRows } = this.#parts;
     async function* listIds(): AsyncIterable<string> {
-      for await (const page of limitPages(pages, limit)) for (const { id } of page) yield id;
+      for await (const page of limitPages(pages, limit))
+        for (const { id, bytes } of page) {
+          // The application reads a stale row with another value than the one that it asks to delete.
+          if (index !== undefined && (await staleRows.findStaleField(id, bytes, getIndexFields(index))))
+            await staleRows.checkFound(index, id, options.signal);
+          yield id;
+        }
     }
     return { ids: listIds(), selection };
   }
@@ -343,13 +352,21 @@ export class TableReader {
     // The loop of a transaction does not see the entries that it adds, but it may remove the one that was a row's first.
     const seenIds = isTransaction && mayRepeat ? new Set<string>() : undefined;
     const loop = isTransaction ? undefined : new IndexLoop(this.#parts.bucket, selection);
+    // Listing all entries of a row for each of them would take quadratic time, so one that was selected is tried first.
+    const selectedKeys = new Map<string, string>();
     const isFirst = ({ key, id, stored }: FoundRow): boolean => {
       const rank = selection.rank(key);
-      const hasEarlier = this.#layout.listEntries(index, id, stored).some((entry) => {
-        const other = Buffer.from(entry.key);
+      const isEarlier = (text: string): boolean => {
+        const other = Buffer.from(text);
         return selection.precedes(selection.rank(other), rank) && selection.has(other, 'whole');
-      });
-      if (hasEarlier || seenIds?.has(id) === true) return false;
+      };
+      const known = selectedKeys.get(id);
+      if (known !== undefined && isEarlier(known) && this.#layout.hasEntry(index, id, stored, known))
+        return false;
+      const earlier = this.#layout.listEntries(index, id, stored).find((entry) => isEarlier(entry.key));
+      if (selectedKeys.size >= REMEMBERED_ROWS) selectedKeys.clear();
+      selectedKeys.set(id, earlier?.key ?? key.toString('utf8'));
+      if (earlier !== undefined || seenIds?.has(id) === true) return false;
       seenIds?.add(id);
       return true;
     };

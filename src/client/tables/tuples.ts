@@ -59,6 +59,15 @@ function decodePart(text: string): Scalar | null {
   return DOUBLE.getFloat64(0);
 }
 
+/** Returns the value that begins at `start`, or undefined for malformed text, which another program may have put into a key. */
+export function tryDecodePart(text: string, start = 0): Scalar | null | undefined {
+  try {
+    return decodePart(text.slice(start, text.indexOf('#', start)));
+  } catch {
+    return undefined;
+  }
+}
+
 export function encodeTuple(parts: readonly unknown[]): string {
   let text = '';
   for (const part of parts) text += encodePart(part);

@@ -1,8 +1,9 @@
 /** Indexes on arrays and nested fields. */
-import { expect, expectTypeOf, test } from 'vitest';
+import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { type Bucket, type FieldPathName, isNull, oneOf, range } from '../../../src/client/index.js';
 import { countRows, inspectTable, readRowPage } from '../../../src/client/inspection/tables.js';
+import { TableLayout } from '../../../src/client/tables/layout.js';
 import { beforeEachWithBucket, collect } from '../transactions/setup.js';
 
 const Person = z.object({
@@ -234,4 +235,23 @@ test('the types know the paths of a row and their values', () => {
     people.index('byCity').clear(),
   ];
   expectTypeOf(callWrongly).toBeFunction();
+});
+
+test('a range over a long array lists the entries of its row once, not for each element', async () => {
+  const people = declare();
+  await people.insert({ id: 1, emails: Array.from({ length: 200 }, (_, at) => `m${at}`) });
+  const listEntries = vi.spyOn(TableLayout.prototype, 'listEntries');
+  onTestFinished(() => listEntries.mockRestore());
+  expect(await people.index('byEmail').count()).toBe(1);
+  expect(listEntries.mock.results.flatMap(({ value }) => value as unknown[]).length).toBeLessThan(1000);
+});
+
+test('the types know the declared paths of loose objects', async () => {
+  const Loose = z.looseObject({ id: z.int(), to: z.looseObject({ city: z.string() }) });
+  expectTypeOf<FieldPathName<z.output<typeof Loose>>>().toEqualTypeOf<'id' | 'to.city'>();
+  const parcels = bucket.table('parcels', Loose, { key, unique: { byCity: { fields: ['to.city'] } } });
+  const byCity = parcels.index('byCity');
+  expectTypeOf<Parameters<typeof byCity.get>[0]>().toEqualTypeOf<string | readonly [string]>();
+  await parcels.set({ id: 1, to: { city: 'Bath' } });
+  expect(await byCity.get('Bath')).toMatchObject({ id: 1 });
 });

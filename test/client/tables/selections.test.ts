@@ -196,3 +196,20 @@ test('a filter gets only valid rows, may be asynchronous, and its error ends the
   await expect(collect(posts.entries({ filter: () => Promise.reject(failure) }))).rejects.toBe(failure);
   await expect(posts.count({ filter: true as never })).rejects.toThrow('filter');
 });
+
+test('clear of an index rejects a stale row, which the application reads with another value', async () => {
+  // The first use of an index samples only the first 100 rows.
+  await posts.setMany(Array.from({ length: 120 }, (_, id) => ({ id, author: 'guest', at: id })));
+  const next = bucket.table('posts', Post, {
+    key: ['id'],
+    indexes: { byAuthor: ['author', 'at'] },
+    upgrade: (row: Record<string, unknown>) => (row.id === 110 ? { ...row, author: 'ada' } : row),
+  });
+  const options = { where: { author: 'guest' } };
+  for (const clear of [
+    () => bucket.transaction((tx) => tx.table(next).index('byAuthor').clear(options)),
+    () => next.index('byAuthor').clear(options),
+  ])
+    await expect(clear()).rejects.toThrow('declare version: 2');
+  expect(await next.get(110)).toMatchObject({ author: 'ada' });
+});

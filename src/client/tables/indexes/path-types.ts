@@ -21,11 +21,18 @@ type NestedPathEnd<
 /** The depth is bounded, because a schema may be recursive. */
 type Paths<Row, Depth extends readonly unknown[], IsInArray> = Depth['length'] extends 4
   ? never
-  : {
-      [Name in keyof Row & string]: Name extends `${string}${'.' | '[]'}${string}`
-        ? never
-        : `${Name}${PathEnd<Row[Name], Depth, IsInArray>}`;
-    }[keyof Row & string];
+  : PathsFrom<Row, keyof Row, Depth, IsInArray> | PathsFrom<Row, LooseNames<Row>, Depth, IsInArray>;
+
+/** The declared names of a loose object, which `keyof` merges into `string`. */
+type LooseNames<Row> = string extends keyof Row
+  ? keyof { [Name in keyof Row as string extends Name ? never : Name]: Name }
+  : never;
+
+type PathsFrom<Row, Name, Depth extends readonly unknown[], IsInArray> = Name extends keyof Row & string
+  ? Name extends `${string}${'.' | '[]'}${string}`
+    ? never
+    : `${Name}${PathEnd<Row[Name], Depth, IsInArray>}`
+  : never;
 
 /** The top-level names and the paths of up to four names, such as `address.city` or `tags[]`, that lead to what an index can hold. */
 export type FieldPathName<Row> = Paths<Row, [], false>;
@@ -51,7 +58,12 @@ type PathType<Parent, Path> = Path extends `${infer Name}.${infer Rest}`
     ? Value
     : never;
 
-type Lookup<Row, Name> = Name extends keyof Row ? Row[Name] : PathType<Row, Name>;
+/** A loose row takes every path for the name of an unknown field. */
+type Lookup<Row, Name> = Name extends keyof Row
+  ? unknown extends Row[Name]
+    ? PathType<Row, Name>
+    : Row[Name]
+  : PathType<Row, Name>;
 
 // Without `infer`, the compiler expands the lookup without end when it compares tables of a generic row.
 /** The type of the values that a field of a key or an index has in `Row`. */
