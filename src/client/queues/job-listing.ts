@@ -7,6 +7,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { type JobRecord, WORKER_GROUP } from '../../base/job-record.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
 import type { JobStore } from './job-store.js';
 import type { JobCounts, JobState } from './types.js';
 
@@ -32,10 +33,18 @@ export function readGroup<Result>(reading: Promise<Result>, empty: Result): Prom
   });
 }
 
+/** A user whose rules list single commands may lack EXISTS, and still read the lane. */
+function mayExist(lane: JobStore): Promise<boolean> {
+  return lane.exists().catch((error: unknown) => {
+    if (hasErrorCode(error, 'NOT_PERMITTED')) return true;
+    throw error;
+  });
+}
+
 /** Returns the plain lane, and after it the ordered one if that exists. */
 export async function listLanes(jobs: JobStore): Promise<JobStore[]> {
   if (jobs.lane === 'ordered') return [jobs.otherLane, jobs];
-  return (await jobs.otherLane.exists()) ? [jobs, jobs.otherLane] : [jobs];
+  return (await mayExist(jobs.otherLane)) ? [jobs, jobs.otherLane] : [jobs];
 }
 
 export function countRunningJobs(jobs: JobStore): Promise<number> {
@@ -59,9 +68,9 @@ export async function countJobs(jobs: JobStore): Promise<JobCounts> {
   const { otherLane } = jobs;
   const [own, other] = await Promise.all([
     countLane(jobs),
-    otherLane
-      .exists()
-      .then((exists) => (exists || jobs.lane === 'ordered' ? countLane(otherLane) : undefined)),
+    mayExist(otherLane).then((exists) =>
+      exists || jobs.lane === 'ordered' ? countLane(otherLane) : undefined,
+    ),
   ]);
   const sum = (state: JobState): number => own[state] + (other?.[state] ?? 0);
   const counts = { ready: sum('ready'), running: sum('running'), delayed: sum('delayed'), dead: sum('dead') };

@@ -58,6 +58,9 @@ export interface JobAttempt extends JobDelivery, JobContent {
 type SharedPart = 'wake' | 'lease';
 type LanePart = 'ready' | 'delayed' | 'dead' | 'refused' | 'blocked' | `${'job' | 'link' | 'last'}:${string}`;
 
+/** A transaction with this many operations asks once whether the ordered lane exists, since a key for each id would use up its limit. */
+const MANY_OPERATIONS = 32;
+
 const LOST_LEASE: JobFailure = {
   error: 'the lease of its last attempt has ended',
   details:
@@ -359,19 +362,26 @@ export class JobStore {
     return (await this.removeFromOtherLane(buffer, id)) || wasHere;
   }
 
-  removeFromOtherLane(buffer: TransactionBuffer, id: string): Promise<boolean> {
+  async removeFromOtherLane(buffer: TransactionBuffer, id: string): Promise<boolean> {
+    if (await this.#skipsOtherLane(buffer)) return false;
     const { otherLane } = this;
     otherLane.#assumeAbsent(buffer, `job:${id}`);
     if (otherLane.#order !== undefined) otherLane.#assumeAbsent(buffer, `link:${id}`);
-    return otherLane.#removeFromLane(buffer, id);
+    return await otherLane.#removeFromLane(buffer, id);
   }
 
   /** Returns the lane that has a job with this id. */
   async findLane(buffer: TransactionBuffer, id: string): Promise<JobStore | undefined> {
     if (await buffer.has(this.toKey(`job:${id}`))) return this;
+    if (await this.#skipsOtherLane(buffer)) return undefined;
     const { otherLane } = this;
     otherLane.#assumeAbsent(buffer, `job:${id}`);
     return (await buffer.has(otherLane.toKey(`job:${id}`))) ? otherLane : undefined;
+  }
+
+  async #skipsOtherLane(buffer: TransactionBuffer): Promise<boolean> {
+    if (this.lane === 'ordered' || buffer.operations < MANY_OPERATIONS) return false;
+    return await buffer.isMissing(this.otherLane.toKey('ready'));
   }
 
   /** For a key that hardly ever exists, such as one of the other lane, a first run leaves the check to its commit. */

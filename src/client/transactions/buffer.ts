@@ -45,6 +45,8 @@ interface BufferedKey extends ChangedStep {
   fetched?: Promise<Entry | undefined>;
   /** Whether the run has looked at the key, or at its own write to it. */
   isSeen?: boolean;
+  /** Whether `isMissing` has found the key. */
+  wasFound?: boolean;
   /** Resolves when all calls on the key so far have taken effect. */
   lastCall: Promise<unknown>;
 }
@@ -91,6 +93,11 @@ export class TransactionBuffer {
     return [...this.#keys.values(), ...this.#ranges].filter(
       (step) => isReadingStep(step) || isWritingStep(step),
     );
+  }
+
+  /** The keys and writes to collections so far, which count towards the limit of a transaction. */
+  get operations(): number {
+    return this.#operations;
   }
 
   /** Returns whether the run has requested the key from the cluster, so that the commit checks its version. */
@@ -189,6 +196,17 @@ export class TransactionBuffer {
       step.isSeen = true;
       if (step.commands.length > 0) throw explainReadAfterWrite(step.key);
       return step.write === undefined ? await this.#isStored(step) : step.write !== 'delete';
+    });
+  }
+
+  /** The commit checks only the answer true, so writes to a key that exists cause no conflict. */
+  isMissing(key: Bytes): Promise<boolean> {
+    return this.#enqueue(key, async (step) => {
+      if (step.wasFound === true || isWritingStep(step)) return false;
+      if (step.expected !== undefined) return step.expected === 'absent';
+      step.wasFound = (await fetchKeyVersion(this.source, step.key, this.signal)) !== 'absent';
+      if (!step.wasFound) this.#observe(step, 'absent');
+      return !step.wasFound;
     });
   }
 

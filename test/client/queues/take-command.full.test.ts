@@ -135,4 +135,9 @@ describe('ACL rules', () => {
     const { commands, errors } = await runJobs(listNumbers(3), 1);
     expect([commands.some(({ name }) => name === 'quoin.take-jobs'), errors]).toEqual([usesCommand, []]);
   });
+
+  test('counts need only the commands that count', async () => {
+    const { bucket } = await openQueue('the Redis protocol', '+@all ~? ~queue:q:* -exists');
+    expect(await bucket.queue('q', z.string()).counts()).toEqual(EMPTY);
+  });
 });

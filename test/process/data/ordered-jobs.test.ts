@@ -242,6 +242,26 @@ describe('while orderedBy is turned on or off', () => {
     expect(await second.counts()).toMatchObject({ ready: 2, dead: 0 });
   });
 
+  test('a queue that never had the option keeps the size of its transactions', async () => {
+    const queue = openPlain();
+    const ids = Array.from({ length: 100 }, (_, at) => `a${at}`);
+    await store.bucket().transaction(async (tx) => {
+      for (let at = 0; at < 9690; at++) tx.set(`k${at}`, '');
+      for (const id of ids) await tx.queue(queue).add({ user: 'a' }, { id });
+      for (const id of ids) await tx.queue(queue).delete(id);
+    });
+    expect(await queue.get('a0')).toBeUndefined();
+  });
+
+  test('a large transaction finds the first ordered job, which is added during its run', async () => {
+    let runs = 0;
+    await store.bucket().transaction(async (tx) => {
+      for (let at = 0; at < 50; at++) await tx.queue(openPlain()).delete(`a${at}`);
+      if (runs++ === 0) await store.bucket().outside(() => addJobs(openOrdered(), 'a49'));
+    });
+    expect([runs, await openPlain().get('a49')]).toEqual([2, undefined]);
+  });
+
   test('pages of jobs have both kinds', async () => {
     await addJobs(openOrdered(), 'a1 a2 a3 b1');
     await addJobs(openPlain(), 'c1');
