@@ -69,8 +69,8 @@ export class OptionalCommand {
     } catch (error) {
       if (hasErrorCode(error, 'NOT_PERMITTED'))
         this.#retryAtMs = runner.clock.monotonicMs() + DENIAL_RETRY_MS;
-      // The cluster may be held at a lower level, or still have nodes of 0.9.
-      else if (!hasErrorCode(error, 'LEVEL_TOO_LOW', 'UNKNOWN_COMMAND')) throw error;
+      // The cluster may be held at a lower level, or still have nodes of 0.9. An eventual bucket runs none of these commands.
+      else if (!hasErrorCode(error, 'LEVEL_TOO_LOW', 'UNKNOWN_COMMAND', 'NOT_SUPPORTED')) throw error;
       return undefined;
     }
   }

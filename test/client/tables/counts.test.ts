@@ -174,3 +174,10 @@ test('the ranks of an order are prepared in steps while keys come and go, and pr
   order.add(toKey(999_999));
   expect(count()).toBeUndefined();
 });
+
+test('an eventual bucket, which holds no table, has no row to count', async () => {
+  const store = await createTestStore({ buckets: [{ name: 'eventual', replication: 'quorum', n: 1 }] });
+  onTestFinished(() => store.close());
+  const tasks = declare(store.bucket('eventual'));
+  expect([await tasks.count(), await collect(tasks.entries())]).toEqual([0, []]);
+});
