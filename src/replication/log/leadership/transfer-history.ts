@@ -42,13 +42,8 @@ export class TransferHistory {
     return findLatestTransfer([...this.#latest.values()]);
   }
 
-  /** The former leader may report its transfer after this node has won, so the two are matched only here. */
   get lastElection(): LeaderTransfer | undefined {
-    const isTransferred = ({ log, term, to }: LeaderTransfer): boolean => {
-      const transfer = this.#latest.get(log);
-      return transfer?.to === to && transfer.term >= term;
-    };
-    return findLatestTransfer([...this.#elections.values()].filter((one) => !isTransferred(one)));
+    return findLatestTransfer([...this.#elections.values()]);
   }
 
   /** Records the leader that this node's replica follows. Only a group's first log counts, whose leader the status shows. */
@@ -59,6 +54,7 @@ export class TransferHistory {
     if (leader !== this.#self || former === undefined || former.leader === leader) return;
     const change = { term: former.term, from: former.leader, to: leader, reason: ELECTION_REASON, atMs };
     this.#elections.set(log, { group: log, log, ...change });
+    this.#dropTransferredElection(log);
   }
 
   /** Records the end of a term in which this node has led. */
@@ -80,7 +76,15 @@ export class TransferHistory {
     const known = this.#latest.get(log);
     if (known?.from === from && known.atMs === atMs) return;
     this.#latest.set(log, transfer);
+    this.#dropTransferredElection(log);
     const countingNode = reason === 'shutdown' ? to : from;
     if (countingNode === this.#self) this.counts.set(reason, (this.counts.get(reason) ?? 0) + 1);
+  }
+
+  /** The former leader may report its transfer before or after this node has won. */
+  #dropTransferredElection(log: number): void {
+    const [election, transfer] = [this.#elections.get(log), this.#latest.get(log)];
+    if (election !== undefined && transfer?.to === election.to && transfer.term >= election.term)
+      this.#elections.delete(log);
   }
 }

@@ -37,6 +37,20 @@ test('a won election is reported unless the former leader has handed over, even 
   expect(history.lastElection).toEqual({ ...transfer, reason: 'election', term: 5, atMs: 40 });
 });
 
+test.each(['before', 'after'])(
+  'a transfer reported %s the vote is no election after the next one',
+  (when) => {
+    const history = new TransferHistory('n2', SILENT_LOGGER);
+    const transfer = { group: 1, log: 1, term: 3, from: 'n1', to: 'n2', reason: 'operator', atMs: 9 };
+    history.noteLeader(1, 'n1', 3, 0);
+    if (when === 'before') history.add(transfer);
+    history.noteLeader(1, 'n2', 4, 10);
+    history.add(transfer);
+    history.noteStepDown(1, 4, { reason: 'operator', to: 'n3' }, 20);
+    expect(history.lastElection).toBeUndefined();
+  },
+);
+
 test('a lost quorum is logged, and the last transfer stays the latest one of any log', () => {
   const info = vi.fn();
   const history = new TransferHistory('n1', { ...SILENT_LOGGER, info });
