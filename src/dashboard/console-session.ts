@@ -35,13 +35,15 @@ export const isSending = signal(false);
 export const transaction = signal<Transaction | undefined>(undefined);
 let lastId = 0;
 
+/** A transaction stays open, because its next commands would otherwise run at once. */
 export function clearConsole(): void {
   exchanges.value = [];
-  transaction.value = undefined;
 }
 
 effect(() => {
-  if (isLoginNeeded.value) clearConsole();
+  if (!isLoginNeeded.value) return;
+  clearConsole();
+  transaction.value = undefined;
 });
 
 function selectBucket(name: JsonBytes | undefined): ConsoleReply {

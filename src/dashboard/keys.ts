@@ -197,11 +197,11 @@ export async function writeKey(
   });
 }
 
-/** In a linearizable bucket, an operation with this condition fails when the key has changed. An empty version is not known. */
+/** In a linearizable bucket, an operation with this condition fails when the key has changed. */
 function toCondition(bucket: BucketOverview, version: string): Operation {
   // The collection was already gone when its page was read.
   if (version === '0') throw new ConflictError();
-  return bucket.linearizable && version !== '' ? { ifVersion: version } : {};
+  return bucket.linearizable ? { ifVersion: version } : {};
 }
 
 export async function deleteRemoteKey(

@@ -3,14 +3,15 @@ import { effect } from '@preact/signals';
 import { render } from 'preact';
 import { App } from './app.js';
 import { overview, pollCluster } from './cluster.js';
-import { ignoreRepeatedClick } from './double-clicks.js';
+import { ignoreRepeatedPress } from './double-clicks.js';
 import { mayReadBucket, rights } from './rights.js';
 import { linkTo, route } from './route.js';
 import './style.css';
 import './data.css';
 import './structures/structures.css';
 
-addEventListener('click', ignoreRepeatedClick, { capture: true });
+addEventListener('click', ignoreRepeatedPress, { capture: true });
+addEventListener('keydown', ignoreRepeatedPress, { capture: true });
 render(<App />, document.body);
 void pollCluster();
 

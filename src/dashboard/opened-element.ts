@@ -18,13 +18,13 @@ import { splitArguments } from './command-line.js';
 import { Draft } from './draft.js';
 import { ConflictError } from './keys.js';
 
-/** The commands that the user must be allowed for each change. A list also has LPUSH. */
+/** The commands that the user must be allowed for each change. Every change also needs those of `compare`. A list also has LPUSH. */
 export const ELEMENT_COMMANDS = {
-  hash: { add: ['hset'], save: ['hset'], remove: ['hdel'] },
-  list: { add: ['rpush'], save: ['lset'], remove: ['lset', 'lrem'] },
-  set: { add: ['sadd'], save: ['sadd'], remove: ['srem'] },
-  zset: { add: ['zadd'], save: ['zadd'], remove: ['zrem'] },
-  stream: { add: ['xadd'], save: [], remove: ['xdel'] },
+  hash: { add: ['hset'], save: ['hset'], remove: ['hdel'], compare: ['hscan', 'hstrlen', 'hget'] },
+  list: { add: ['rpush'], save: ['lset'], remove: ['lset', 'lrem'], compare: [] },
+  set: { add: ['sadd'], save: ['sadd'], remove: ['srem'], compare: ['sscan', 'sismember'] },
+  zset: { add: ['zadd'], save: ['zadd'], remove: ['zrem'], compare: ['zrange', 'zscore'] },
+  stream: { add: ['xadd'], save: [], remove: ['xdel'], compare: [] },
 } as const satisfies Record<CollectionKind, Record<string, readonly string[]>>;
 
 /** An attempt fails when another client changes any element between its read and its write. */

@@ -31,7 +31,7 @@ import { type ButtonDenial, denyButton, fetchDeniedCommands } from './rights.js'
 /** The commands of the editor that a user who may read a key can lack. */
 const CHECKED_COMMANDS = [
   ...new Set(
-    Object.values(ELEMENT_COMMANDS).flatMap(({ add, save, remove }) => [...add, ...save, ...remove]),
+    Object.values(ELEMENT_COMMANDS).flatMap((commands): readonly string[] => Object.values(commands).flat()),
   ),
   ...['set', 'del', 'pexpire', 'lpush', 'hpttl'],
 ];
@@ -129,6 +129,11 @@ export class OpenedKey {
     const { value: content } = this.content;
     if (content.is === 'collection') return content.opened.version;
     return content.is === 'string' ? (content.stored?.version ?? '') : '';
+  }
+
+  /** Without a version, the page cannot change the key as a whole on a condition. */
+  get hasVersion(): boolean {
+    return this.#version !== '';
   }
 
   /** Returns the attributes of a button that runs these commands. */
@@ -234,7 +239,6 @@ export class OpenedKey {
 
   /** An eventual bucket has no conditional writes, so this comparison is all that the page can do. */
   async #checkUnchanged(): Promise<void> {
-    if (this.exists && this.#version === '') return;
     const current = await readKey(this.bucket, this.name, this.#ending.signal);
     if ((current?.version ?? '') !== this.#version) throw new ConflictError();
   }

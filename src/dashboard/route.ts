@@ -84,6 +84,6 @@ export function updateSelection(change: Partial<KeySelection>, history: 'push' |
     ...(prefix !== '' && { prefix }),
     ...(key !== undefined && { key }),
   });
-  route.value = next;
+  route.value = { ...next, bucket };
   window.history[`${history}State`](null, '', link);
 }

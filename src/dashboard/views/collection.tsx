@@ -55,6 +55,7 @@ function Toolbar(props: CollectionProps) {
   const { owner, opened } = props;
   const { collection, isReverse } = opened;
   const { one } = COLLECTIONS[collection.type];
+  const { add, compare } = ELEMENT_COMMANDS[collection.type];
   const orders = ORDERS[collection.type];
   const isList = collection.type === 'list';
   const typed = useSignal('');
@@ -94,7 +95,7 @@ function Toolbar(props: CollectionProps) {
       <button
         type="button"
         class="end"
-        {...owner.needs(...ELEMENT_COMMANDS[collection.type].add)}
+        {...owner.needs(...add, ...compare)}
         onClick={() => {
           opened.element.value = new OpenedElement(collection);
         }}

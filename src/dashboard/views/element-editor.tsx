@@ -101,7 +101,7 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
   const isInvalid = element.draft !== undefined && element.draft.bytes.value === undefined;
   const isPush = type === 'list' && name === undefined;
   const { expiresAtMs, conflict } = element;
-  const { add, save, remove } = ELEMENT_COMMANDS[type];
+  const { add, save, remove, compare } = ELEMENT_COMMANDS[type];
   const saveCommands = name === undefined ? add : [...save, ...(element.isRenamed ? remove : [])];
   const close = (): void => {
     opened.element.value = undefined;
@@ -138,7 +138,7 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
             type="submit"
             class="primary"
             disabled={isBusy || isInvalid}
-            {...owner.needs(...saveCommands)}
+            {...owner.needs(...saveCommands, ...compare)}
           >
             {isPush ? 'Append' : 'Save'}
           </button>
@@ -162,7 +162,7 @@ export function ElementEditor({ owner, opened, element }: EditorProps) {
             label={`Delete ${one}`}
             isBusy={isBusy}
             onDelete={() => change('Deleted.', () => element.remove(owner.shown))}
-            {...owner.needs(...remove)}
+            {...owner.needs(...remove, ...compare)}
           />
         )}
       </div>

@@ -154,7 +154,7 @@ function StringView({ opened, content }: KeyProps & { readonly content: StringCo
           )}
           <Download opened={opened} />
         </div>
-        <KeyActions opened={opened} />
+        {opened.hasVersion && <KeyActions opened={opened} />}
       </>
     );
   const unchanged = stored?.expiresAtMs === undefined ? 'none' : 'unchanged';
@@ -208,7 +208,7 @@ function KeyContent({ opened }: KeyProps) {
   return (
     <>
       <CollectionView owner={opened} opened={content.opened} />
-      {opened.exists && <KeyActions opened={opened} />}
+      {opened.exists && opened.hasVersion && <KeyActions opened={opened} />}
     </>
   );
 }

@@ -306,6 +306,42 @@ test('a double click on a delete button only asks for the confirmation', async (
   expect(await read('HGET', 'kept', 'field')).toBe('1');
 });
 
+test('an Enter key that is held on a delete button only asks for the confirmation', async () => {
+  await redis.command('SET', 'held', '1');
+  await openKey('held');
+  await button('Delete key').focus();
+  for (let repeat = 0; repeat < 5; repeat++) await page.keyboard.down('Enter');
+  await page.keyboard.up('Enter');
+  expect(await read('GET', 'held')).toBe('1');
+  await page.keyboard.press('Enter');
+  await see('Deleted.');
+});
+
+test('a collection whose elements could not be read can be neither deleted nor given a TTL', async () => {
+  await redis.command('HSET', 'unread', 'field', '1');
+  await page.route('**/v1/elements/**', (route) => route.abort(), { times: 1 });
+  await openKey('unread');
+  await editor().getByText('the node does not answer').waitFor();
+  expect([await button('Delete key').count(), await button('Set').count()]).toEqual([0, 0]);
+  await page.getByLabel('Follow this key').check();
+  await button('Delete key').waitFor();
+});
+
+test('a transaction goes on after the console is cleared', async () => {
+  await visit('console/default');
+  const send = async (line: string): Promise<string> => {
+    await page.getByLabel('Command').fill(line);
+    await button('Send').click();
+    const exchange = page.getByRole('log').locator('div', { hasText: line });
+    return await exchange.locator('pre').last().innerText();
+  };
+  await send('MULTI');
+  await button('Clear').click();
+  expect(await send('SET queued 1')).toBe('QUEUED');
+  await send('DISCARD');
+  expect(await read('EXISTS', 'queued')).toBe('0');
+});
+
 test('members of sets and sorted sets are found and edited', async () => {
   await redis.command('SADD', 'set', HTML);
   await openKey('set');

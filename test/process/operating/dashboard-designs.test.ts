@@ -190,4 +190,17 @@ describe.each(['this release', 'the last release'])('with users, on a node of %s
       await page.locator('.editor').getByText('no permissions').waitFor();
       expect([await valueField().count(), await page.getByText('eleven').count()]).toEqual([0, 0]);
     });
+
+  if (isCurrent)
+    test('a user who may not compare an element gets no button to change it, also for the empty key', async () => {
+      await redis.command('ZADD', '', '1', 'ada');
+      await setUser('+@all', '-zscore', '~*');
+      await page.goto(`http://${fleet.node('n1').http}/#/keys/default?key=`);
+      await button('Log in (now default)').click();
+      await submitLogin(page, 'app', 'secret');
+      await button('Log out app').waitFor();
+      await button('ada').click();
+      for (const name of ['Save', 'Add member', 'Delete member'])
+        expect(await button(name).isDisabled(), name).toBe(true);
+    });
 });
