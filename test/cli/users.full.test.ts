@@ -105,13 +105,9 @@ describe('a password from a file', () => {
   });
 
   test.each([
-    ['Windows-1252', Buffer.from('grün 1', 'latin1'), 'Windows-1252'],
+    ['Windows-1252', Buffer.from('grün 1', 'latin1'), 'Save the file as UTF-8'],
     ['several lines', Buffer.from('secret\nother\n'), 'one line'],
-    [
-      'a blank at the end',
-      Buffer.from('secret \r\n'),
-      'Remove the blank. A user whose password came from this file',
-    ],
+    ['a blank at the end', Buffer.from('secret \r\n'), 'Remove the blank.'],
     ['colours', Buffer.from('\u001b[32msecret\u001b[0m'), 'plain text'],
     ['nothing', Buffer.from('\n'), 'empty'],
   ])('is refused when it could be another one: %s', async (_, bytes, reason) => {

@@ -49,8 +49,7 @@ export function describeListener(listener: PortOwner): string {
 export function withListeners(error: unknown, addresses: readonly string[]): unknown {
   if (!(error instanceof QuoinError) || error.code !== 'ADDRESS_IN_USE') return error;
   const ports = addresses.flatMap((address) => parseAddress(address)?.port ?? []);
-  const others = [...findListeners(ports).values()].filter(({ pid }) => pid !== process.pid);
-  const names = [...new Set(others.map(describeListener))];
+  const names = [...new Set(findListeners(ports).values().map(describeListener))];
   if (names.length === 0) return error;
   return new QuoinError(error.code, `${error.message} by ${names.join(', ')}`, {
     cause: error,

@@ -3,7 +3,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { QuoinError } from '../../../src/base/errors.js';
-import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
+import { HIGHEST_LEVEL, LOWEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { BucketHandle } from '../../../src/client/bucket/bucket-handle.js';
 import type { Bucket, Transaction } from '../../../src/client/index.js';
@@ -116,12 +116,9 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(await bucket.has('table:users:catalog')).toBe(true);
   });
 
-  test.each([
-    [HIGHEST_LEVEL, 0],
-    [4, 1],
-  ])(
-    'at level %i a read-only transaction makes %i writes, and detects each conflict',
-    async (level, writes) => {
+  test.each([LOWEST_LEVEL, HIGHEST_LEVEL])(
+    'at level %i a read-only transaction makes no write, and detects each conflict',
+    async (level) => {
       store.level = level;
       onTestFinished(() => void Object.assign(store, { level: HIGHEST_LEVEL }));
       await bucket.setMany([
@@ -134,7 +131,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
           tx.list('list').length(),
           collect(tx.entries({ prefix: 'range:' })),
         ]);
-      expect(await countRequests(store, () => bucket.transaction(read))).toMatchObject({ writes });
+      expect(await countRequests(store, () => bucket.transaction(read))).toMatchObject({ writes: 0 });
       for (const key of ['a', 'absent', 'range:1', 'range:2', 'list']) {
         const interfere = AsyncResource.bind(() =>
           key === 'list' ? bucket.list(key).push('2') : bucket.set(key, '2'),
