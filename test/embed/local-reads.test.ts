@@ -145,6 +145,17 @@ describe('a kept reply', () => {
     expect(directory.sent.slice(1)).toEqual([READ_COLLECTION, READ_COLLECTION, READ_TO_KEEP]);
   });
 
+  test('is hardly ever made for requests that do not come again', async () => {
+    const directory = new Directory();
+    await directory.get();
+    for (let field = 0; field < 1000; field++) {
+      const args = [Buffer.from('HGET'), KEY, Buffer.from(String(field))];
+      await directory.reads.call(directory.send, 'default', READ_COLLECTION, args, undefined);
+    }
+    const kept = directory.sent.filter((command) => command === READ_TO_KEEP);
+    expect(kept.length).toBeLessThan(directory.sent.length / 100);
+  });
+
   test('is not used for another request with the same hash', () => {
     const toArgs = (...words: string[]) => words.map((word) => Buffer.from(word));
     const id = toReadId(READ_COLLECTION, toArgs('HGET', 'ab', 'c'));

@@ -44,8 +44,10 @@ const LEASE_MS = 1000;
 const MAX_WALL_STEP_MS = 50;
 /** This covers the steps of the log's clock that end no epoch, and the rounding of a sleep's length. */
 const EXPIRY_MARGIN_MS = 50;
-/** One of this many reads of the file or first requests is kept. So a pass over cold keys displaces little, and hot keys soon get in. */
+/** One of this many reads of the file is kept. So a pass over cold keys displaces little, and hot keys soon get in. */
 const READS_PER_KEPT = 16;
+/** A request that comes again is kept anyway, so this is only for those that displace each other in the list of seen ones. */
+const FIRST_REQUESTS_PER_KEPT = 256;
 const SEEN_REQUESTS = 2 ** 15;
 
 export interface CheckpointedBucket {
@@ -118,7 +120,8 @@ export class LocalReader {
   readonly #unsuitable = new Set<string>();
   readonly #seen = new Int32Array(SEEN_REQUESTS);
   #epoch = 0;
-  #unkeptReads = 0;
+  #fileReads = 0;
+  #firstRequests = 0;
 
   constructor(parts: LocalReaderParts) {
     this.#parts = parts;
@@ -208,15 +211,10 @@ export class LocalReader {
     const [at, mark] = [hash % SEEN_REQUESTS, hash ^ this.#revisions.getRevision(cell)];
     const isRepeated = this.#seen[at] === mark;
     this.#seen[at] = mark;
-    if (isRepeated || this.#isSampled()) return false;
+    if (isRepeated || ++this.#firstRequests % FIRST_REQUESTS_PER_KEPT === 0) return false;
     return (
       lease.start.epoch === this.#revisions.epoch && this.#isInForce(lease, this.#parts.clock.monotonicMs())
     );
-  }
-
-  #isSampled(): boolean {
-    this.#unkeptReads = (this.#unkeptReads + 1) % READS_PER_KEPT;
-    return this.#unkeptReads === 0;
   }
 
   /** A reply that still holds takes the latest revision, so that its cells need no look until the next write. */
@@ -307,7 +305,7 @@ export class LocalReader {
     const { lease } = lookup;
     const nowMs = this.#parts.clock.monotonicMs();
     if (!this.#holds(lease, lookup, nowMs)) return undefined;
-    if (this.#isSampled()) lease.replies.keep(createName(), reply, lookup);
+    if (++this.#fileReads % READS_PER_KEPT === 0) lease.replies.keep(createName(), reply, lookup);
     this.#revisions.countRead(lease.grant.counter);
     return this.#loop.resolve(decode(reply), nowMs);
   }
