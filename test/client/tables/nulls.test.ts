@@ -1,9 +1,11 @@
 /** Rows in which an indexed field is null or missing. */
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { type Bucket, isNull, range } from '../../../src/client/index.js';
 import { toReadableKey } from '../../../src/client/inspection/structure-keys.js';
 import { inspectTable, readRowPage } from '../../../src/client/inspection/tables.js';
+import { BATCH_ROWS } from '../../../src/client/tables/batches.js';
+import { WorkerTransport } from '../../../src/embed/worker-transport.js';
 import { beforeEachWithBucket, collect } from '../transactions/setup.js';
 
 const Order = z.object({
@@ -188,4 +190,16 @@ test('a table that requires an unknown feature can be read, but not written', as
   ])
     await expect(write()).rejects.toThrow('requires the feature "later"');
   expect([await orders.index('byUser').count(), await listAll()]).toEqual([5, before]);
+});
+
+test('prepare holds only one batch of rows at a time, so that it does not make the heap grow', async () => {
+  await orders.setMany(Array.from({ length: 2 * BATCH_ROWS }, (_, at) => ({ id: 10 + at, userId: 'eve' })));
+  const listEntries = vi.spyOn(WorkerTransport.prototype, 'listEntries');
+  onTestFinished(() => listEntries.mockRestore());
+  await orders.prepare();
+  const pages = listEntries.mock.settledResults.flatMap((result) =>
+    result.type === 'fulfilled' ? [result.value.items] : [],
+  );
+  const rowPages = pages.filter(([first]) => first?.key.startsWith('table:orders:row:'));
+  expect(Math.max(...rowPages.map(({ length }) => length))).toBe(BATCH_ROWS);
 });

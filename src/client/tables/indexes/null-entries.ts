@@ -31,15 +31,22 @@ import { looksLikePath } from './fields.js';
 export interface StoredRow {
   readonly id: string;
   readonly bytes: Buffer;
+  readonly stored: StoredFields | undefined;
 }
 
+/** A larger page would outlive collections of V8's young generation, which then grows to its maximum for good. */
 export async function* listRowBatches(
   { bucket, layout }: TableParts,
   signal: AbortSignal | undefined,
 ): AsyncIterable<StoredRow[]> {
   const prefix = layout.rowPrefix;
-  for await (const batch of groupIntoBatches(bucket.entries({ prefix, signal }), BATCH_ROWS))
-    yield batch.map(({ key, value }) => ({ id: key.slice(prefix.length), bytes: value }));
+  const rows = bucket.entries({ prefix, pageSize: BATCH_ROWS, signal });
+  for await (const batch of groupIntoBatches(rows, BATCH_ROWS))
+    yield batch.map(({ key, value }) => ({
+      id: key.slice(prefix.length),
+      bytes: value,
+      stored: tryParseFields(value),
+    }));
 }
 
 /** Returns the declared indexes that are built, but not yet for the rows with null. */
@@ -63,11 +70,11 @@ export async function checkSparseDeclared(
   if (undecided.length === 0) return;
   const lacking = new Map<DeclaredIndex, string>();
   for await (const batch of listRowBatches(table, signal)) {
-    for (const { id, bytes } of batch) {
+    for (const { id, bytes, stored } of batch) {
       // A migration that is due stores the row as it is read.
       const migrated =
         layout.needsRewrite(catalog) && (await format.decode(id, bytes).catch(() => undefined));
-      const row = (migrated as StoredFields | false | undefined) || tryParseFields(bytes);
+      const row = (migrated as StoredFields | false | undefined) || stored;
       for (const index of undecided) if (!lacking.has(index) && hasNull(index, row)) lacking.set(index, id);
     }
     if (lacking.size === undecided.length) break;
@@ -93,11 +100,9 @@ function findCurrent({ indexes }: TableCatalog, index: ListedIndex): ListedIndex
 async function lacksEntry(
   { bucket, layout }: TableParts,
   index: ListedIndex,
-  { id, bytes }: StoredRow,
+  { id, stored }: StoredRow,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
-  const stored = tryParseFields(bytes);
-  if (!hasNull(index, stored)) return false;
   try {
     for (const { key } of layout.listEntries(index, id, stored)) {
       const entry = await peekEntry(bucket, key, signal);
@@ -120,8 +125,9 @@ export async function addNullEntries(
   rows: readonly StoredRow[],
   options: ChangeOptions,
 ): Promise<void> {
-  const lacks = await Promise.all(rows.map((row) => lacksEntry(table, index, row, options.signal)));
-  const ids = rows.filter((_, at) => lacks[at]).map(({ id }) => id);
+  const withNull = rows.filter(({ stored }) => hasNull(index, stored));
+  const lacks = await Promise.all(withNull.map((row) => lacksEntry(table, index, row, options.signal)));
+  const ids = withNull.filter((_, at) => lacks[at]).map(({ id }) => id);
   if (ids.length === 0) return;
   await visitRows(table, ids, options, async (writer, current) => {
     const listed = findCurrent(await writer.readCatalog(), index);
