@@ -12,6 +12,7 @@
  * Invariant: while an index has paths, the catalog's key ends with `KEY_GUARD`. Clients of 0.9 would maintain such an index wrongly,
  * and the only thing in a catalog that stops their writes is another key than their own.
  */
+import { encodeScalar } from '../../base/encoding/key-scalars.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { hasFields } from '../json/values.js';
@@ -143,6 +144,17 @@ export function toCatalogBytes(catalog: TableCatalog): Buffer {
 /** Returns whether one of the row's indexed fields has no value. */
 export function hasNull(index: IndexDefinition, row: StoredFields | undefined): boolean {
   return row !== undefined && getIndexFields(index).some((field) => field.listValues(row).length === 0);
+}
+
+/** Returns undefined unless each indexed field has a single value that a key can hold. */
+function encodePlainFields(index: IndexDefinition, row: StoredFields): string | undefined {
+  let tuple = '';
+  for (const field of getIndexFields(index)) {
+    const part = field.isArray ? undefined : encodeScalar(field.getScalar(row));
+    if (part === undefined) return undefined;
+    tuple += part;
+  }
+  return tuple;
 }
 
 export function areIndexesEqual(one: IndexDefinition, other: IndexDefinition): boolean {
@@ -323,6 +335,10 @@ export class TableLayout {
   }
 
   hasEntry(index: IndexDefinition, id: string, row: StoredFields | undefined, key: string): boolean {
+    // Reads ask this for each row, and most rows have one value in each field.
+    const tuple = row && encodePlainFields(index, row);
+    if (tuple !== undefined)
+      return key === this.toIndexPrefix(index.name) + tuple + (index.isUnique ? '' : id);
     return this.listEntries(index, id, row, key).some((entry) => entry.key === key);
   }
 
