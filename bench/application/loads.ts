@@ -15,6 +15,7 @@ export const TEAMS = 50;
 const READS_PER_UPDATE = 100;
 const FIRST_JOBS = 200;
 const PAUSE_MS = 3;
+const EARLIER_READS = 3;
 
 const User = z.object({ id: z.int(), email: z.string(), team: z.int(), name: z.string(), visits: z.int() });
 type User = z.infer<typeof User>;
@@ -53,6 +54,12 @@ export function repeatForRows(rows: number, call: () => unknown): ApplicationLoa
       return { amount: amount * rows, weight };
     },
   };
+}
+
+/** A load's `setUp` is called before each of its runs. This one works only before the first. */
+function once(setUp: () => Promise<unknown>): () => Promise<unknown> {
+  let started: Promise<unknown> | undefined;
+  return () => (started ??= setUp());
 }
 
 /** A read that finds nothing would be measured as a fast one. */
@@ -110,7 +117,6 @@ function callRarely(call: (count: number) => Promise<unknown>): ApplicationLoad 
 
 /** Adds what most applications keep running: a worker without jobs, a watch, and a key that expires later. */
 function withBackground(bucket: Bucket, load: ApplicationLoad): ApplicationLoad {
-  let started: Promise<void> | undefined;
   const start = async (): Promise<void> => {
     await bucket.set('session', 'open', { ttlMs: 3_600_000 });
     bucket.queue('rare-jobs', z.string()).work(() => {});
@@ -122,7 +128,7 @@ function withBackground(bucket: Bucket, load: ApplicationLoad): ApplicationLoad 
       if ((error as { code?: string }).code !== 'CLOSED') throw error;
     });
   };
-  return { ...load, setUp: () => (started ??= start()) };
+  return { ...load, setUp: once(start) };
 }
 
 interface JobLibrary {
@@ -194,11 +200,16 @@ export async function prepareQuoinLoads(bucket: Bucket) {
   };
   const light = callRarely((count) => (count % 2 === 0 ? setKey(count) : getKey(count)));
   const sessions = bucket.table('sessions', User, { key: ['id'] });
-  const storeSessions = (): Promise<unknown> =>
+  const storeSessions = once(() =>
     sessions.setMany(
       Array.from({ length: STORED_ROWS }, (_, id) => toUser(id)),
       { ttlMs: 3_600_000 },
-    );
+    ),
+  );
+  // A run makes fewer calls than there are rows, so it would never meet a row again, as a server that has been running does.
+  const useRows = once(async () => {
+    for (let count = 0; count < EARLIER_READS * STORED_ROWS; count++) await getRow(count);
+  });
   const hash = bucket.hash('visits');
   await users.prepare();
   // The directory may have been filled by an earlier process.
@@ -219,7 +230,7 @@ export async function prepareQuoinLoads(bucket: Bucket) {
     ),
     'row-1': repeatCall(1, getRow),
     row: repeatCall(CALLERS, getRow),
-    'row-spaced': spaceCalls(getRow),
+    'row-spaced': { ...spaceCalls(getRow), setUp: useRows },
     'row-any': repeatCall(1, async () =>
       checkFound((await users.get(Math.floor(Math.random() * rows))) !== undefined),
     ),
