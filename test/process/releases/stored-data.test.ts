@@ -44,6 +44,12 @@ const RELEASES = [
 /** These have the format and the level of 0.9. */
 const CAMPAIGN_RELEASES = ['0.7.0', '0.8.0'];
 
+/** Outside a campaign, each earlier release has one topology, and they take them in rotation. */
+function chooseTopologies<Topology>(version: string, all: readonly Topology[]): readonly Topology[] {
+  const position = RELEASES.findIndex((release) => release.version === version);
+  return IS_CAMPAIGN || position === RELEASES.length - 1 ? all : [all[position % all.length]!];
+}
+
 async function prepareFleet(nodes: number): Promise<Fleet> {
   const fleet = await Fleet.prepare({ nodes });
   onTestFinished(async ({ task }) => {
@@ -71,7 +77,7 @@ async function startAll(fleet: Fleet): Promise<void> {
 describe.each(RELEASES.filter(({ version }) => IS_CAMPAIGN || !CAMPAIGN_RELEASES.includes(version)))(
   'release $version',
   ({ version, format, level }) => {
-    test.each(listTopologies(version))(
+    test.each(chooseTopologies(version, listTopologies(version)))(
       'the killed nodes of the topology %s keep all data, decide their uncommitted entries, and resume their migration',
       async (topology) => {
         const fleet = await prepareFleet(NODES.length);
