@@ -382,7 +382,7 @@ test('a long value is truncated, and its escape sequences are shown as text', as
   await redis.command('HSET', 'large-field', 'f', value);
   for (const key of ['large', 'large-field']) {
     await openKey(key);
-    await editor().getByText('2.86 MB in all').waitFor();
+    await editor().getByText('2.9 MB in all').waitFor();
     const text = await editor().innerText();
     expect([text.includes(`\\x1b[2J${HTML}`), text.length < 5000]).toEqual([true, true]);
   }

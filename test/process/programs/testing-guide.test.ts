@@ -29,7 +29,7 @@ test('quoin/testing loads as under Jest: without ES modules, and with fake timer
     store.bucket().once('daily', '0 3 * * *', () => store.bucket().increment('runs'), { ttlMs: 600000 });
     await store.clock.advance(86400000);
     console.log(require.resolve('quoin/testing').endsWith('.cjs'), await store.bucket().has('runs'));
-    await store.stop();
+    await store.close();
   })`;
   const program = await runNode(['--no-experimental-require-module', '-e', code]);
   expect([await end(program), program.output()]).toEqual([0, 'true true\n']);
