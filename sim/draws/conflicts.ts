@@ -47,6 +47,7 @@ const APPLICATIONS = [
   'tables',
   'snapshots of tables',
   'jobs',
+  'ordered jobs',
   'held locks',
   'scheduled jobs',
 ] as const;

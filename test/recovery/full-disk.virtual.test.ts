@@ -216,7 +216,12 @@ describe('after a power loss with deferred syncs', () => {
 
 test('a deletion on a full disk is checkpointed at once, and free pages count while the log has space', async () => {
   let reusableBytes = 0;
-  const file = { usage: { measureReusableBytes: () => reusableBytes } } as StoreFile;
+  const usage: StoreFile['usage'] = {
+    measureFileBytes: () => 0,
+    measureReusableBytes: () => reusableBytes,
+    estimateReclaimableBytes: () => 0,
+  };
+  const file = { usage } as StoreFile;
   const spy = vi.spyOn(EngineHost.prototype, 'storeFile', 'get');
   const request = vi.spyOn(Checkpointer.prototype, 'request');
   onTestFinished(() => {
