@@ -17,7 +17,7 @@ export const MEASUREMENT_SECTIONS: readonly Section[] = [
     heading: 'A directory beside SQLite',
     method: [
       'One process uses a table of five short fields, with a unique index and an ordered one. Reads find their rows in memory.',
-      'Quoin has `open(directory)`, and validates each row with Zod. `node:sqlite` has prepared statements, WAL and `synchronous=FULL`.',
+      'Quoin has a directory, and validates each row with Zod. `node:sqlite` has prepared statements, WAL and `synchronous=FULL`.',
       'Its calls block the event loop, so its 50 callers run one after the other. The CPU time is that of the whole process, for one call.',
     ],
   }),
