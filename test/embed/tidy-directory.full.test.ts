@@ -34,7 +34,7 @@ test('a closed directory has no log, and no pages of deleted keys', async () => 
   expect(await third.bucket().get('key:1')).toBeUndefined();
 });
 
-test('a directory with many small keys in the engine memory gives back its log within a close', async () => {
+test('a directory with many small keys in the engine memory frees its log within a close', async () => {
   const directory = createTestDirectory();
   const db = new Quoin(directory, { buckets: [{ name: 'sessions', engine: 'memory' }] });
   const entries = Array.from({ length: 10_000 }, (_, number) => [`${number}`, 'v'.repeat(300)] as const);

@@ -46,7 +46,7 @@ interface AdministrationMessage {
   readonly requestId: string;
   readonly change: MapChange;
   /** For an admission: the epoch of the sender's map when the newcomer asked. A node of 0.9 neither sends nor reads it. */
-  readonly askedAtEpoch?: number | undefined;
+  readonly requestEpoch?: number | undefined;
 }
 
 interface AdministrationReply {
@@ -102,10 +102,10 @@ export class Administration {
     return this.#submit({ change: 'renew-node', node, replaces }, unwrapNode);
   }
 
-  addNode(node: NodeDescription, askedAtEpoch?: number): Promise<NodeDescription> {
+  addNode(node: NodeDescription, requestEpoch?: number): Promise<NodeDescription> {
     // The entry itself says that the node joined, because nodes in logs of earlier versions have joined without this mark.
     const joined = { ...withoutRelease(node), joined: true } as const;
-    return this.#submit({ change: 'add-node', node: joined }, unwrapNode, askedAtEpoch);
+    return this.#submit({ change: 'add-node', node: joined }, unwrapNode, requestEpoch);
   }
 
   removeNode(id: NodeId): Promise<NodeDescription> {
@@ -175,7 +175,7 @@ export class Administration {
   #submit<Result>(
     change: MapChange,
     unwrap: (response: MapResponse) => Result,
-    askedAtEpoch?: number,
+    requestEpoch?: number,
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
       if (this.#requests.size >= LIMITS.maxBuckets) {
@@ -184,7 +184,7 @@ export class Administration {
       }
       const waiting: WaitingChange = {
         change,
-        askedAtEpoch,
+        requestEpoch,
         sent: false,
         sendUntilMs: this.#host.env.clock.monotonicMs() + LIMITS.requestTimeoutMs,
         settle: (response) => {
@@ -229,13 +229,13 @@ export class Administration {
    * stopped. A node that still wants to join asks again.
    */
   #propose(
-    { requestId, change, askedAtEpoch }: AdministrationMessage,
+    { requestId, change, requestEpoch }: AdministrationMessage,
     respond: (response: MapResponse) => void,
   ): void {
     const isOutdated =
       change.change === 'add-node' &&
-      askedAtEpoch !== undefined &&
-      this.#host.known.hasLeftAfter(change.node.incarnation, askedAtEpoch);
+      requestEpoch !== undefined &&
+      this.#host.known.hasLeftAfter(change.node.incarnation, requestEpoch);
     if (isOutdated) respond(refused('TIMEOUT', 'the node has left since it asked to join').answer);
     // After a refusal the requesting node retries, and by then there is a leader.
     else this.decider?.propose({ requestId, change, respond, refuse: () => {} });
@@ -250,7 +250,7 @@ export class Administration {
     const message: AdministrationMessage = {
       requestId,
       change: waiting.change,
-      askedAtEpoch: waiting.askedAtEpoch,
+      requestEpoch: waiting.requestEpoch,
     };
     const leader = this.#host.mapLeader();
     if (leader === undefined || this.#host.env.clock.monotonicMs() >= waiting.sendUntilMs) return false;

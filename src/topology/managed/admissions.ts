@@ -84,10 +84,10 @@ export class Admissions {
 
   #add(node: NodeDescription): void {
     this.#admitting.add(node.id);
-    const askedAtEpoch = this.#host.known.current?.epoch;
+    const requestEpoch = this.#host.known.current?.epoch;
     this.#callBacks
       .reach(node)
-      .then(() => this.#admit(node, askedAtEpoch))
+      .then(() => this.#admit(node, requestEpoch))
       .then(() => {
         this.#rejections.delete(node.id);
         this.#host.logger.info({ peer: node.id, address: node.grpc }, 'a node has joined the cluster');
@@ -110,8 +110,8 @@ export class Admissions {
    * Adds the newcomer. It has responded at its address, so an ephemeral node that the map lists there is gone, and is removed
    * first.
    */
-  #admit(node: NodeDescription, askedAtEpoch: number | undefined): Promise<NodeDescription> {
-    const add = (): Promise<NodeDescription> => this.#administration.addNode(node, askedAtEpoch);
+  #admit(node: NodeDescription, requestEpoch: number | undefined): Promise<NodeDescription> {
+    const add = (): Promise<NodeDescription> => this.#administration.addNode(node, requestEpoch);
     const former = this.#host.known.current?.nodes.find(({ grpc }) => grpc === node.grpc);
     if (former === undefined || former.id === node.id || !isEphemeralId(former.id)) return add();
     return this.#administration.removeNode(former.id).then(add, (error: unknown) => {
