@@ -31,7 +31,12 @@ import { type ButtonDenial, denyButton, fetchDeniedCommands } from './rights.js'
 /** The commands of the editor that a user who may read a key can lack. */
 const CHECKED_COMMANDS = [
   ...new Set(
-    Object.values(ELEMENT_COMMANDS).flatMap((commands): readonly string[] => Object.values(commands).flat()),
+    Object.values(ELEMENT_COMMANDS).flatMap(({ add, save, remove, compare }) => [
+      ...add,
+      ...save,
+      ...remove,
+      ...compare,
+    ]),
   ),
   ...['set', 'del', 'pexpire', 'lpush', 'hpttl'],
 ];
