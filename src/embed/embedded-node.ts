@@ -86,7 +86,7 @@ export interface EmbeddedNode extends Store {
   readonly addresses: NodeAddresses;
   /** The address at which Redis clients on this machine reach the node, once it has started. */
   readonly url: string | undefined;
-  /** False once the node has ended or is stopping. */
+  /** Whether the node runs, and is not stopping. */
   readonly running: boolean;
   /** A human-readable reason why `ready()` or `leave()` has not resolved, or undefined if nothing blocks them. */
   readonly waitingFor: string | undefined;

@@ -17,7 +17,7 @@ import {
 afterEach(cleanUp);
 
 const HOUR_MS = 3_600_000;
-const PATIENT = { timeout: TIMEOUT_MS };
+const WAIT_OPTIONS = { timeout: TIMEOUT_MS };
 const User = z.object({ id: z.int(), email: z.string(), team: z.int(), name: z.string() });
 const toUser = (id: number, name = 'Ada') => ({ id, email: `${id}@example.com`, team: 1, name });
 const openUsers = (bucket: Bucket) =>
@@ -167,7 +167,7 @@ test('a store whose directory is replaced never reads the data file of the other
   renameSync(directory, `${directory}.old`);
   renameSync(other, directory);
   expect(await Promise.all(ids.map(read))).not.toContain('foreign');
-  await vi.waitUntil(async () => (await read('0')) === 'DIRECTORY_LOST', PATIENT);
+  await vi.waitUntil(async () => (await read('0')) === 'DIRECTORY_LOST', WAIT_OPTIONS);
 });
 
 test('metrics count local reads, a compaction frees the old file, and a restore replaces what is kept', async () => {
@@ -186,7 +186,7 @@ test('metrics count local reads, a compaction frees the old file, and a restore 
   );
 
   await compactAtSocket(socketPath);
-  await vi.waitFor(() => expect(listOpenFiles(directory).join()).not.toContain('deleted'), PATIENT);
+  await vi.waitFor(() => expect(listOpenFiles(directory).join()).not.toContain('deleted'), WAIT_OPTIONS);
 
   await Promise.all([bucket.set('key', 'later'), bucket.set('added', 'later')]);
   const read = async () => [await bucket.getText('key'), await bucket.getText('added')];
