@@ -275,12 +275,13 @@ test('the slow log hides a keyspace channel from a user that may not read all bu
   const { logIn } = await open();
   const [reader, tenant] = [await logIn('reader'), await logIn('tenant')];
   await reader.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
-  await reader.command('PUBSUB', 'NUMSUB', 'news', '__keyspace@1__:a-secret');
+  // The tenant may see slow writes of its own bucket, so this key has a name that none of those has.
+  await reader.command('PUBSUB', 'NUMSUB', 'news', '__keyspace@1__:foreign');
   await reader.command('PUBLISH', 'weather', 'rain');
-  const shown = JSON.stringify(await tenant.command('SLOWLOG', 'GET'));
-  expect(shown).toContain('weather');
-  expect(shown).not.toContain('a-secret');
-  expect(JSON.stringify(await reader.command('SLOWLOG', 'GET'))).toContain('a-secret');
+  const entries = JSON.stringify(await tenant.command('SLOWLOG', 'GET'));
+  expect(entries).toContain('weather');
+  expect(entries).not.toContain('foreign');
+  expect(JSON.stringify(await reader.command('SLOWLOG', 'GET'))).toContain('foreign');
 });
 
 test('ACL LOG and the slow log hide the keys that other users have named', async () => {
