@@ -49,7 +49,7 @@ export class Admissions {
     );
   }
 
-  /** An admission by such a map can lose against the earlier ones when the maps are merged (`docs/reference/shards.md`). */
+  /** An admission by such a map can lose against the earlier ones when the maps are merged (`docs/designs/shards.md`). */
   #missesAdmission(map: ClusterMap | undefined, node: ClusterNode): boolean {
     return this.#cluster.nodes.some(
       (other) =>

@@ -15,7 +15,7 @@ import { patchHidden, undoAll } from '../../patch.js';
 import { type FaultKind, type FaultLog, HALTS } from '../fault-log.js';
 import type { OneLeaderPerTerm } from '../one-leader.js';
 
-/** A failover finds a primary silent at most this long before its successor leads (`docs/reference/shards.md`). */
+/** A failover finds a primary silent at most this long before its successor leads (`docs/designs/shards.md`). */
 const FAILOVER_MS = 5000;
 const SILENCES: readonly FaultKind[] = [...HALTS, 'crash', 'down', 'disk', 'link'];
 
