@@ -15,6 +15,8 @@ import type { ReleaseRow, RowSample } from './row.js';
 
 /** An application keeps its connections, so its runs can be shorter than those of a load generator. */
 const RUN_SECONDS = 0.25;
+/** This many random reads for each row meet nearly all rows. */
+const READS_PER_ROW = 4;
 
 function createRows(
   store: string,
@@ -38,14 +40,14 @@ function createRows(
 /** A size hardly varies, so it is measured once. */
 function createSizeRow(
   name: string,
-  measure: (library: string, rows: number, seconds: number) => Promise<RowSample>,
+  measure: (library: string, rows: number) => Promise<RowSample>,
 ): ReleaseRow {
   return {
     name,
     unit: 'MB',
     maxRounds: 1,
-    start({ script }, { overwrittenKeys, seconds }) {
-      const run = (): Promise<RowSample> => measure(findPackageEntry(script), overwrittenKeys, seconds);
+    start({ script }, { overwrittenKeys }) {
+      const run = (): Promise<RowSample> => measure(findPackageEntry(script), overwrittenKeys);
       return Promise.resolve({ loads: [{ name, run }], stop: () => Promise.resolve() });
     },
   };
@@ -61,10 +63,12 @@ async function measureDisk(library: string, rows: number): Promise<RowSample> {
   }
 }
 
-async function measureMemory(library: string, rows: number, seconds: number): Promise<RowSample> {
+/** Caches and heaps grow with the number of reads, so in equal time the slower build would seem smaller. */
+async function measureMemory(library: string, rows: number): Promise<RowSample> {
   const application = await startOnFilledDirectory(library, rows);
   try {
-    await application.toLoad('row-any').run(5 * seconds);
+    const load = application.toLoad('row-any');
+    for (let reads = 0; reads < READS_PER_ROW * rows;) reads += (await load.run(RUN_SECONDS)).amount;
     return await application.toLoad('memory').run(0);
   } finally {
     await application.stop();
