@@ -63,7 +63,7 @@ export function mayCutLog(
 /**
  * Returns whether Mencius logs survive any loss in this node's log, or that of its disk. Random damage can take a member's last hard
  * state, or an entry whose other copy was on the lost disk. A Raft node then waits before its start, where the simulator undoes the
- * damage. A Mencius member has rewritten its log by then (`docs/internals/checkers.md`).
+ * damage. A Mencius member has rewritten its log by then (`sim/checkers/README.md`).
  */
 export function mayForgetPromises(
   cluster: SimulatedCluster,
