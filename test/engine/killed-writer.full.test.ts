@@ -59,6 +59,7 @@ test.each([
   ['worker', 'throw', 1],
   ['worker', 'terminate', 0],
   ['worker', 'crash', 0],
+  ['worker', 'overflow', 'SIGABRT'],
   ['main', 'throw', 'SIGABRT'],
 ])('a process ends during a commit of its %s thread, by %s', async (thread, ending, outcome) => {
   const directory = temporaryDirectory();

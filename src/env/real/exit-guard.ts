@@ -4,7 +4,8 @@
  *
  * An exiting thread waits until its workers have finished such work. Its own work cannot finish, so it aborts the process.
  * A worker that is terminated during such work would never end either, so `terminate` waits in the same way, and a worker's
- * uncaught exception is thrown again once the work is done.
+ * uncaught exception is thrown again once the work is done. A worker whose heap runs out meanwhile never ends, reports nothing and
+ * keeps the store's locks, so its parent aborts the process.
  *
  * Node.js also aborts if it terminates a thread inside its HTTP parser. So a worker that serves HTTP is parked before the exit.
  */
@@ -28,6 +29,9 @@ const MAX_WAIT_MS = 30_000;
 const POLL_MS = 10;
 /** A worker that takes longer to park is busy outside the parser. */
 const PARK_WAIT_MS = 1000;
+const LIFE_POLL_MS = 1000;
+/** A dead worker still ends if its work waits only for the disk. */
+const MAX_DEAD_POLLS = 4;
 
 const createState = (): Int32Array => new Int32Array(new SharedArrayBuffer(8));
 const inherited: unknown = isMainThread ? undefined : getEnvironmentData(STATE_NAME);
@@ -61,6 +65,16 @@ function parkWorkers(): void {
   }
 }
 
+function abortProcess(reason: string): void {
+  try {
+    writeSync(2, `quoin: the process is aborted, because ${reason}\n`);
+  } finally {
+    // A worker cannot abort.
+    if (isMainThread) process.abort();
+    else process.kill(process.pid, 'SIGKILL');
+  }
+}
+
 function handleExit(): void {
   for (const state of ofWorkers) Atomics.store(state, IS_EXITING, 1);
   const mayExit = [...ofWorkers].every(waitForWorker) && !isLoopHeld();
@@ -69,9 +83,8 @@ function handleExit(): void {
   try {
     // Node.js prints an uncaught exception only after this event.
     if (uncaught !== undefined) writeSync(2, `${inspect(uncaught)}\n`);
-    writeSync(2, 'quoin: the process is aborted, because it cannot exit during a write to its store\n');
   } finally {
-    process.abort();
+    abortProcess('it cannot exit during a write to its store');
   }
 }
 
@@ -99,6 +112,20 @@ export class GuardedWorker extends Worker {
     watchExit();
     ofWorkers.add(state);
     this.once('exit', () => ofWorkers.delete(state));
+    if (!isBunOrDeno()) void this.#abortIfStuck();
+  }
+
+  async #abortIfStuck(): Promise<void> {
+    let deadPolls = 0;
+    while (ofWorkers.has(this.#state)) {
+      if (deadPolls >= MAX_DEAD_POLLS)
+        abortProcess(
+          "the node's thread has died during a write to its store. If its heap has run out, raise limits.memory or --max-old-space-size",
+        );
+      // This rejects once the thread runs no JavaScript any more. A thread that is only busy responds later.
+      if (Atomics.load(this.#state, HOLDS) > 0) this.cpuUsage().catch(() => deadPolls++);
+      await delay(LIFE_POLL_MS, undefined, { ref: false });
+    }
   }
 
   override async terminate(): Promise<number> {

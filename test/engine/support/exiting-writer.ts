@@ -1,4 +1,4 @@
-/** Ends its process in the middle of a throttled commit: `node exiting-writer DIRECTORY main|worker exit|throw|terminate|crash`. */
+/** Ends its process in the middle of a throttled commit: `node exiting-writer DIRECTORY main|worker exit|throw|terminate|crash|overflow`. */
 import { isMainThread, parentPort } from 'node:worker_threads';
 import type { DiskWrite } from '../../../src/engine/types.js';
 import { GuardedWorker } from '../../../src/env/real/exit-guard.js';
@@ -10,16 +10,21 @@ const [directory = '', thread, ending] = process.argv.slice(2);
 
 function end(): void {
   if (ending === 'exit') process.exit(7);
+  if (ending === 'overflow') for (const kept = []; ;) kept.push(new Array(100_000).fill(0.5));
   throw new Error('a defect');
 }
 
 function* generateWrites(): Generator<DiskWrite> {
-  setImmediate(() => (isMainThread || ending === 'crash' ? end() : parentPort?.postMessage('writing')));
+  const endsItself = isMainThread || ending === 'crash' || ending === 'overflow';
+  setImmediate(() => (endsItself ? end() : parentPort?.postMessage('writing')));
   for (let i = 0; i < WRITES; i++) yield writeOf(`key ${i}`, 'value');
 }
 
 if (isMainThread && thread === 'worker') {
-  const worker = new GuardedWorker(new URL(import.meta.url), { argv: [directory, 'worker', ending] });
+  const worker = new GuardedWorker(new URL(import.meta.url), {
+    argv: [directory, 'worker', ending],
+    resourceLimits: { maxOldGenerationSizeMb: 48 },
+  });
   if (ending === 'crash') worker.once('error', (error) => console.error(error));
   worker.once('message', ending === 'terminate' ? () => void worker.terminate() : end);
 } else {
