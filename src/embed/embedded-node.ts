@@ -10,7 +10,8 @@
  * - every call settles, with an answer or with an error, even when the thread dies. A write that was sent and not answered ends
  *   with OUTCOME_UNKNOWN;
  * - a node that has ended accepts no call, has no thread and holds no lock on its directory;
- * - `close` terminates a thread that does not end in time. Only a thread whose heap runs out during a commit can never be joined.
+ * - `close` terminates a thread that does not end in time. One whose heap runs out during a commit can never be joined, and ends
+ *   the process (`env/real/exit-guard.ts`).
  */
 
 import type { Socket } from 'node:net';
@@ -128,7 +129,7 @@ export interface WorkerNodeOptions {
   readonly logger?: Logger | undefined;
   readonly opensPorts?: boolean;
   readonly sharedLock?: WorkerStart['sharedLock'];
-  readonly restartLock?: WorkerStart['restartLock'];
+  readonly unsharedLock?: WorkerStart['unsharedLock'];
   /** The data directory of an ephemeral node, which is removed when the node ends. */
   readonly temporary?: TemporaryDirectory;
   readonly startThread?: (start: WorkerStart) => NodeThread;
@@ -205,7 +206,7 @@ export class WorkerNode implements EmbeddedNode {
       logLevel,
       opensPorts,
       sharedLock: options.sharedLock,
-      restartLock: options.restartLock,
+      unsharedLock: options.unsharedLock,
       mailbox,
       revisions,
       stopped: this.#stopped,

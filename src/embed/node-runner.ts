@@ -53,7 +53,7 @@ export class NodeRunner {
   readonly #isEphemeral: boolean;
   readonly #opensPorts: boolean;
   readonly #sharedLock: WorkerStart['sharedLock'];
-  readonly #restartLock: WorkerStart['restartLock'];
+  readonly #unsharedLock: WorkerStart['unsharedLock'];
   readonly #offPool: OffPool | undefined;
   readonly #mailbox: NodeMailbox | undefined;
   readonly #revisions: RevisionWriter | undefined;
@@ -82,7 +82,7 @@ export class NodeRunner {
   };
 
   constructor(
-    { configuration, logLevel, opensPorts = true, sharedLock, restartLock, mailbox, revisions }: WorkerStart,
+    { configuration, logLevel, opensPorts = true, sharedLock, unsharedLock, mailbox, revisions }: WorkerStart,
     post: Post,
     offPool?: OffPool,
   ) {
@@ -92,9 +92,9 @@ export class NodeRunner {
     this.#revisions = revisions && new RevisionWriter(revisions);
     this.#opensPorts = opensPorts;
     this.#sharedLock = sharedLock;
-    this.#restartLock = restartLock;
-    // A restart continues the run, so a removal meanwhile does not clear the directory.
-    this.#wasMember = restartLock !== undefined;
+    this.#unsharedLock = unsharedLock;
+    // A restart continues the run, so a removal meanwhile does not clear the directory. A node without ports joins no cluster.
+    this.#wasMember = unsharedLock !== undefined;
     this.#logger = workerLogger(logLevel, (level, fields, message) =>
       post({ kind: 'log', level, fields, message }),
     );
@@ -158,7 +158,7 @@ export class NodeRunner {
     const served = await serveNode(configuration, this.#logger, {
       opensPorts: this.#opensPorts,
       sharedLock: this.#sharedLock,
-      heldLock: this.#restartLock,
+      heldLock: this.#unsharedLock,
       offPool: this.#offPool,
       revisions: this.#revisions,
     });

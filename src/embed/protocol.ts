@@ -20,8 +20,8 @@ export interface WorkerStart {
   readonly opensPorts?: boolean;
   /** The directory's lock, if the application's thread holds it. The node then serves other processes. */
   readonly sharedLock?: HeldLockFile | undefined;
-  /** The lock of a directory that is not shared, which the application's thread holds when it starts a failed node again. */
-  readonly restartLock?: HeldLockFile | undefined;
+  /** The lock of a directory that is not shared, if the application's thread holds it: for a node without ports, and at a restart. */
+  readonly unsharedLock?: HeldLockFile | undefined;
   /** The memory of `mailbox/mailbox.ts`, if sequences of reads may bypass these messages. */
   readonly mailbox?: SharedArrayBuffer | undefined;
   /** The memory of `base/key-revisions.ts`, if the application's thread may answer reads. */

@@ -19,6 +19,7 @@ import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
 import { readLayout } from '../cluster-files/cluster-layout.js';
 import { checkStoreDirectory, parseDirectoryPath } from '../directory-path.js';
 import { createDirectoryStore, type OpenedStore } from '../directory-store.js';
+import type { WorkerNode } from '../embedded-node.js';
 import { listOpenHandles } from '../restart/open-handles.js';
 import { Restarter } from '../restart/restarter.js';
 import {
@@ -143,19 +144,24 @@ async function openDirectory(path: string, given: OpenOptions, isExplicit: boole
   const dataDir = resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
   const settings = JSON.stringify(shared ? { ...rest, shared } : rest);
-  const start = (sharedLock?: HeldLockFile) => {
-    const startReady = (bound: NodeConfiguration) =>
-      startReadyNode(bound, { logger, opensPorts, sharedLock });
-    return opensPorts ? startOnFreePorts(configuration, startReady) : startReady(configuration);
+  const start = (sharedLock: HeldLockFile) =>
+    startReadyNode(configuration, { logger, opensPorts, sharedLock });
+  const startUnshared = async (): Promise<WorkerNode> => {
+    if (opensPorts)
+      return await startOnFreePorts(configuration, (bound) => startReadyNode(bound, { logger, opensPorts }));
+    // A thread that dies ends no lease of local reads, so the lock must last until this thread has heard of that.
+    return await startHoldingLock(await lockDirectoryInBackground(dataDir), (unsharedLock) =>
+      startReadyNode(configuration, { logger, opensPorts, unsharedLock }),
+    );
   };
   const openUnshared = async (): Promise<OpenedStore> => {
-    const reference = await referenceNode(dataDir, settings, start, holdsProcess);
+    const reference = await referenceNode(dataDir, settings, startUnshared, holdsProcess);
     // A restarted node keeps its ports, so that `url` stays valid.
     const listen = { ...configuration.listen, ...reference.node.addresses };
     const restarter = new Restarter(reference, {
       isShared: false,
-      start: (restartLock, closing) =>
-        startReadyNode({ ...configuration, listen }, { logger, opensPorts, restartLock }, closing),
+      start: (unsharedLock, closing) =>
+        startReadyNode({ ...configuration, listen }, { logger, opensPorts, unsharedLock }, closing),
       reopen: (startNode, signal) =>
         referenceNode(
           dataDir,

@@ -2,9 +2,12 @@
 import { readdirSync, readFileSync, readlinkSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { Worker } from 'node:worker_threads';
 import { afterEach, expect, test, vi } from 'vitest';
 import * as z from 'zod';
 import type { Bucket } from '../../../src/client/index.js';
+import { lockDirectory } from '../../../src/env/real/directory-lock.js';
+import { blockThread } from '../../../src/env/real/platform/busy-files.js';
 import { quoin as runCommand } from '../../cli/memory-io.js';
 import { cleanUp, newDirectory, quoin, TIMEOUT_MS } from '../../support/processes/applications.js';
 import {
@@ -203,3 +206,21 @@ test('reads of a bucket that evicts, and of a node with ports, go to the node', 
   for (const bucket of [cache, node.bucket()])
     for (let count = 0; count < 3; count++) expect(await isLocal(() => bucket.get('key'))).toBe(false);
 });
+
+test.each([true, false])(
+  'no other node gets the directory before the reader has heard that its own has died (shared: %s)',
+  async (shared) => {
+    const directory = newDirectory();
+    const threads: Worker[] = [];
+    const noteThread = (thread: Worker): void => void threads.push(thread);
+    process.on('worker', noteThread);
+    await using store = await quoin
+      .open(directory, { shared })
+      .finally(() => process.off('worker', noteThread));
+    await readLocally(() => store.bucket().get('key'));
+    // As when its heap runs out, the thread ends without a chance to end its leases. This thread stays busy meanwhile.
+    void Worker.prototype.terminate.call(threads.find(({ threadName }) => threadName === 'quoin node'));
+    blockThread(300);
+    expect(() => lockDirectory(directory).release()).toThrow('already open in this process');
+  },
+);
