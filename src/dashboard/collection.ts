@@ -51,6 +51,12 @@ export const isCompletePreview = ({ start, sizeBytes }: Preview): boolean =>
 
 const toPreview = (whole: JsonBytes): Preview => ({ start: whole, sizeBytes: jsonToBytes(whole).length });
 
+/** Returns the highest id of a stream entry below this one. */
+function toPrecedingId(id: string): string {
+  const [ms = 0n, sequence = 0n] = id.split('-').map(BigInt);
+  return sequence > 0n ? `${ms}-${sequence - 1n}` : `${ms - 1n}-${2n ** 64n - 1n}`;
+}
+
 /** An element with its whole value, unless that is too long to fetch. */
 export interface StoredElement extends ElementJson {
   /** Only a value that is too long has the version of its key, which stands for its bytes in a comparison. */
@@ -100,10 +106,15 @@ export class RemoteCollection {
     return (await this.readPage(undefined, false, 1)).version;
   }
 
-  /** Looks up a field or a member by its name, or the element of a list by its index. */
+  /** Looks up a field or a member by its name, the element of a list by its index, or a stream entry by its id. */
   async find(name: JsonBytes): Promise<StoredElement | undefined> {
     if (this.type === 'set') return (await this.run('SISMEMBER', name)) === 1 ? { name } : undefined;
     if (this.type === 'zset') return await this.#readValue('ZSCORE', name);
+    if (this.type === 'stream') {
+      const [entry] = (await this.readPage(toPrecedingId(toLatin1(name)), false, 1)).elements;
+      if (entry === undefined || !areBytesEqual(entry.name, name)) return undefined;
+      return await this.#completeEntry(entry);
+    }
     if (this.type === 'hash') {
       const sizeBytes = Number(await this.run('HSTRLEN', name));
       if (sizeBytes <= LONG_VALUE_BYTES) return await this.#readValue('HGET', name);

@@ -137,12 +137,21 @@ export async function readKey(
 ): Promise<FetchedValue | undefined> {
   if (isDotSegment(key)) {
     // This key is read with a JSON operation, which cannot be cancelled after the first bytes, so a long value is not fetched at
-    // all.
-    if (!isWhole && expectedBytes > LONG_VALUE_BYTES)
-      return { sizeBytes: expectedBytes, bytes: undefined, version: '', expiresAtMs: undefined };
+    // all. An eventual bucket tells a version only with the value.
+    if (!isWhole && expectedBytes > LONG_VALUE_BYTES && bucket.linearizable) {
+      const path = bucketPath('commands', bucket);
+      const { reply } = await postJson<{ readonly reply: number }>(path, ['QUOIN.VERSION', key], signal);
+      const version = String(reply);
+      if (version === '0') return undefined;
+      return { sizeBytes: expectedBytes, bytes: undefined, version, expiresAtMs: undefined };
+    }
     const { found, value = '', version = '' } = await runOperation(bucket, { op: 'get', key });
+    if (found !== true) return undefined;
     const bytes = jsonToBytes(value);
-    return found === true ? { sizeBytes: bytes.length, bytes, version, expiresAtMs: undefined } : undefined;
+    const common = { sizeBytes: bytes.length, version, expiresAtMs: undefined };
+    return isWhole || bytes.length <= LONG_VALUE_BYTES
+      ? { ...common, bytes }
+      : { ...common, bytes: undefined, start: bytes.slice(0, PREVIEW_BYTES) };
   }
   try {
     const response = await fetchFromNode(toKeyPath(bucket, key), { signal });

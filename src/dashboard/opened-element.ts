@@ -49,6 +49,11 @@ export interface ElementConflict {
 function isSameElement(left: StoredElement | undefined, right: StoredElement | undefined): boolean {
   if (left === undefined || right === undefined) return left === right;
   if (left.version !== undefined || right.version !== undefined) return left.version === right.version;
+  // An entry never changes, but a stream that was deleted and filled again can have another one under its id.
+  if (left.fields !== undefined)
+    return (
+      left.fieldCount === right.fieldCount && JSON.stringify(left.fields) === JSON.stringify(right.fields)
+    );
   return areBytesEqual(left.value?.start ?? '', right.value?.start ?? '');
 }
 
@@ -108,10 +113,7 @@ export class OpenedElement {
     if (this.element === undefined) return;
     const name = this.#requireShown(this.element.name);
     const { type } = this.#collection;
-    if (type === 'stream') {
-      // An entry never changes, so there is nothing to compare.
-      if ((await this.#collection.run('XDEL', name)) === 0) throw new ConflictError();
-    } else if (type === 'list') {
+    if (type === 'list') {
       // Redis has no command that removes by index, so the element is first replaced by a unique marker.
       const marker = `removed-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
       await this.#commit(

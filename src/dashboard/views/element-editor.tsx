@@ -50,6 +50,12 @@ function OtherElement({ type, name, stored }: ElementConflict & { readonly type:
     return (
       <StoredNow hint={type === 'list' ? '' : 'Saving again adds it.'}>{label} no longer exists.</StoredNow>
     );
+  if (stored.fields !== undefined)
+    return (
+      <StoredNow hint={`${label} has these fields. The next deletion removes it.`}>
+        <ReadOnly {...stored} />
+      </StoredNow>
+    );
   if (stored.value === undefined) return <StoredNow hint="Saving again keeps it.">{label} exists.</StoredNow>;
   return (
     <StoredNow

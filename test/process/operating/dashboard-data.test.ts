@@ -376,6 +376,34 @@ test('a stream shows its groups and consumers, and entries can be added and dele
   expect(await read('XRANGE', 'stream', '-', '+')).toMatch(/^\d+-0,note,no milk$/);
 });
 
+test('an entry is not deleted if a new stream has another one under its id', async () => {
+  await redis.command('XADD', 'orders', '5-0', 'item', 'tea');
+  await openKey('orders');
+  await button('5-0', editor()).click();
+  await button('Delete entry').click();
+  await redis.command('DEL', 'orders');
+  await redis.command('XADD', 'orders', '5-0', 'item', 'milk');
+  await button('Delete permanently').click();
+  await see(CONFLICT);
+  await storedNow().getByText('milk').waitFor();
+  expect(await read('XLEN', 'orders')).toBe('1');
+});
+
+test('a long value under the key .. is deleted only if it is still the one that was opened', async () => {
+  await redis.command('SET', '..', 'x'.repeat(300_000));
+  await openKey('..');
+  await button('Delete key').click();
+  await redis.command('APPEND', '..', 'y');
+  await button('Delete permanently').click();
+  await see(CONFLICT);
+  expect(await read('EXISTS', '..')).toBe('1');
+  await openKey('..');
+  await button('Delete key').click();
+  await button('Delete permanently').click();
+  await see('Deleted.');
+  expect(await read('EXISTS', '..')).toBe('0');
+});
+
 test('a long value is truncated, and its escape sequences are shown as text', async () => {
   const value = `\u001b[2J${HTML}`.padEnd(3_000_000, 'x');
   await redis.command('SET', 'large', value);
