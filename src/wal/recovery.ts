@@ -42,7 +42,7 @@ import {
 import type { FindSegment, GroupState } from './group-state.js';
 import type { LogManifest } from './manifest.js';
 import { Replay } from './replay.js';
-import { batchEnd, findLaterBatch, firstNonZero, recoverSalt } from './scan.js';
+import { batchEnd, findLaterBatch, firstNonZero, hasWholeRecord, recoverSalt } from './scan.js';
 import { LogSegment } from './segment.js';
 
 export interface Recovered {
@@ -54,6 +54,8 @@ export interface Recovered {
 
 /** Names such as `lost+found`, which a fresh mount contains and which do not make a directory foreign. */
 const HARMLESS_NAMES = new Set(['lost+found']);
+/** A search for records computes a checksum at many positions, so it covers only the start of a file. */
+const SEARCHED_BYTES = 64 * 1024;
 
 function damaged(path: string, offset: number, reason: string): QuoinError {
   return new QuoinError('LOG_DAMAGED', `${path}: damaged at offset ${offset}: ${reason}`);
@@ -65,11 +67,17 @@ function isUnfinished(bytes: Buffer): boolean {
   return firstNonZero(bytes, 0) === -1 || SEGMENT_MAGIC.compare(bytes, 0, known, 0, known) === 0;
 }
 
-/** Returns whether a file without the magic is a segment nevertheless, because the rest of its header or a batch is valid. */
+/**
+ * Returns whether a file without the magic is a segment nevertheless, because the rest of its header is valid. Where an end marker
+ * shows that there was a log, a header of zeros, a batch or a record is enough: a rebuilt log has its only batch header in the first sector.
+ */
 function isDamagedSegment(disk: Disk, path: string, header: Buffer, markedSalt: number | undefined): boolean {
   const withMagic = Buffer.concat([SEGMENT_MAGIC, header.subarray(SEGMENT_MAGIC.length)]);
   if (decodeSegmentHeader(withMagic) !== undefined) return true;
-  return markedSalt !== undefined && recoverSalt(disk.read(path), markedSalt) !== undefined;
+  if (markedSalt === undefined) return false;
+  if (firstNonZero(header, 0) === -1) return true;
+  const bytes = disk.read(path);
+  return recoverSalt(bytes, markedSalt) !== undefined || hasWholeRecord(bytes.subarray(0, SEARCHED_BYTES));
 }
 
 interface FoundSegment {
@@ -115,7 +123,9 @@ function findSegments({ disk, directory, owner, endMarker }: RecoveryOptions): {
       continue;
     }
     if (recognized === 0 && !isDamagedSegment(disk, path, bytes, endMarker?.salt))
-      throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not a log of Quoin`);
+      throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not a log of Quoin`, {
+        remedy: `If this is the node's own directory, the file has been overwritten: put it back. ${LOST_DATA_REMEDY}`,
+      });
     throw damaged(path, 0, 'the segment header fails its checksum');
   }
   for (let i = 0; i < found.length; i++) {

@@ -42,6 +42,13 @@ export function batchEnd(bytes: Buffer, position: number, lengthBytes: number): 
   return end;
 }
 
+/** Returns whether a whole record begins anywhere in these bytes. Its checksum needs no salt. */
+export function hasWholeRecord(bytes: Buffer): boolean {
+  for (let at = 0; at + RECORD_HEADER_BYTES <= bytes.length; at++)
+    if (RECORD_KINDS.includes(bytes[at + 12]!) && recordEnd(bytes, at, bytes.length) !== -1) return true;
+  return false;
+}
+
 /** The first batch later than `sequence` at or after `start`. */
 export function findLaterBatch(
   bytes: Buffer,

@@ -166,6 +166,33 @@ test('a linked store is closed only if the owner of the link owns it', () => {
   }
 });
 
+test.each([
+  ['its first sector is garbled', 0, 512, 0x5a],
+  ['its first sector is zeroed', 0, 512, 0],
+  ['its version of LMDB is garbled', 28, 32, 0x5a],
+])('a node rebuilds its data file and keeps its keys when %s', async (_name, from, to, byte) => {
+  await start();
+  await run(['SET', 'key', 'value']);
+  await stop();
+  const path = toPath('store/data.mdb');
+  const damaged = readFileSync(path).fill(byte, from, to);
+  writeFileSync(path, damaged);
+  await start();
+  expect(await run(['GET', 'key'])).toBe('value');
+  expect(readFileSync(`${path}.damaged`).equals(damaged)).toBe(true);
+});
+
+test('a data file without any meta page counts as damaged, and is kept', async () => {
+  await start();
+  await stop();
+  const path = toPath('store/data.mdb');
+  const bytes = readFileSync(path);
+  const pageBytes = bytes.readUInt32LE(48);
+  writeFileSync(path, bytes.fill(0x5a, 0, 2 * pageBytes));
+  await expect(start()).rejects.toMatchObject({ code: 'CHECKPOINT_DAMAGED' });
+  expect(readFileSync(`${path}.damaged`).equals(bytes)).toBe(true);
+});
+
 const MARK = 'to-be-damaged';
 const LONG = 'n'.repeat(3000);
 

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { BatchWriter } from '../../src/wal/batch-writer.js';
-import { checksum, encodeSegmentHeader } from '../../src/wal/format.js';
+import { BATCH_MARKER, checksum, encodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../../src/wal/format.js';
 import { type LogOptions, openLog } from '../../src/wal/write-ahead-log.js';
 import { contents, DIRECTORY, END_PATH, entry, LogHarness, REACH_PATH, segmentPath } from './log-harness.js';
 
@@ -359,10 +359,21 @@ describe('A directory that holds something else', () => {
   it.each([
     ['its magic before the first batch', [], 8],
     ['its first sector', Array.from({ length: 20 }, () => 'x'.repeat(100)), 512],
+    ['the first sector, which has its only batch header', ['x'.repeat(2000)], 512],
   ])('is told from a log whose only segment has lost %s', (_, payloads, zeros) => {
     const { harness } = logOf(payloads, { endPath: END_PATH });
     const files = harness.disk.snapshot();
     harness.disk.load(new Map(files).set(ONE, Buffer.from(files.get(ONE)!).fill(0, 0, zeros)));
+    expect(() => harness.restart()).toThrow(expect.objectContaining({ code: 'LOG_DAMAGED' }));
+  });
+
+  it('is told from a log of which only records are left', () => {
+    const { harness } = logOf(['a', 'b'], { endPath: END_PATH });
+    const files = harness.disk.snapshot();
+    const segment = Buffer.from(files.get(ONE)!).fill(0x5a, 0, SEGMENT_HEADER_BYTES);
+    for (let at = segment.indexOf(BATCH_MARKER); at !== -1; at = segment.indexOf(BATCH_MARKER))
+      segment[at]! ^= 1;
+    harness.disk.load(new Map(files).set(ONE, segment));
     expect(() => harness.restart()).toThrow(expect.objectContaining({ code: 'LOG_DAMAGED' }));
   });
 

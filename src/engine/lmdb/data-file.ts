@@ -7,7 +7,7 @@
  * begins with the page size (u32, at 48), last page (u64, at 144), transaction (u64, at 152). Of these two meta pages, the one
  * with the newer transaction is current.
  */
-import { QuoinError } from '../../base/errors.js';
+import { LOST_DATA_REMEDY, QuoinError } from '../../base/errors.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import { findSystemError, isDiskFull } from '../../env/system-errors.js';
 import type { DataFile, ReadableFile } from './pages.js';
@@ -20,8 +20,10 @@ const PAGE_SIZE_AT = 48;
 const LAST_PAGE_AT = 144;
 const TRANSACTION_AT = 152;
 const META_BYTES = 160;
-const MIN_PAGE_BYTES = 512;
 const MAX_PAGE_BYTES = 65536;
+const PAGE_SIZES = [512, 1024, 2048, 4096, 8192, 16384, 32768, MAX_PAGE_BYTES];
+/** A file without a meta page is recognized by one of its first pages. */
+const SEARCHED_PAGES = 64;
 /** Far more than any store needs, and more than any usual limit on the size of files. */
 const FAR_BYTES = 2 ** 40;
 /** Enough for the lock file and the first two transactions. */
@@ -37,6 +39,41 @@ export interface MetaPage extends DataFile {
   readonly trees: Buffer;
 }
 
+function isMetaPage(bytes: Buffer): boolean {
+  return (
+    bytes.length === META_BYTES &&
+    bytes.readUInt32LE(MAGIC_AT) === MAGIC &&
+    bytes.readUInt32LE(VERSION_AT) === DATA_VERSION
+  );
+}
+
+/** Tells damage from another program's file, by the pages after an invalid first one. */
+function explainFirstPage(file: ReadableFile, first: Buffer): QuoinError {
+  const { path } = file;
+  const hasMagic = first.readUInt32LE(MAGIC_AT) === MAGIC;
+  const isDamaged = hasMagic
+    ? PAGE_SIZES.some((pageBytes) => isMetaPage(file.readAt(pageBytes, META_BYTES)))
+    : first.every((byte) => byte === 0) || hasLaterPages(file);
+  if (isDamaged)
+    return new QuoinError('CHECKPOINT_DAMAGED', `${path} is damaged: its first meta page is invalid`);
+  if (hasMagic)
+    return new QuoinError('FOREIGN_DIRECTORY', `${path} is a data file of another version of LMDB`);
+  return new QuoinError('FOREIGN_DIRECTORY', `${path} is not a data file of LMDB`, {
+    remedy: `If this is the node's own directory, the file has been overwritten: put it back. ${LOST_DATA_REMEDY}`,
+  });
+}
+
+/** Returns whether a file whose first page is not a meta page has other pages of LMDB. Each begins with its own number. */
+function hasLaterPages(file: ReadableFile): boolean {
+  return PAGE_SIZES.some((pageBytes) => {
+    for (let page = 1; page < SEARCHED_PAGES; page++) {
+      const bytes = file.readAt(page * pageBytes, 8);
+      if (bytes.length === 8 && bytes.readBigUInt64LE() === BigInt(page)) return true;
+    }
+    return false;
+  });
+}
+
 /**
  * Returns the newest meta page, or undefined if the file is empty, in which case LMDB creates a new one. Throws unless the file
  * is an LMDB data file.
@@ -48,11 +85,8 @@ export function readMetaPage(file: ReadableFile): MetaPage | undefined {
   const first = file.readAt(0, META_BYTES);
   if (first.length < META_BYTES) throw truncatedError(path, sizeBytes);
   const pageBytes = first.readUInt32LE(PAGE_SIZE_AT);
-  if (first.readUInt32LE(MAGIC_AT) !== MAGIC)
-    throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not a data file of LMDB`);
-  if (first.readUInt32LE(VERSION_AT) !== DATA_VERSION)
-    throw new QuoinError('FOREIGN_DIRECTORY', `${path} is a data file of another version of LMDB`);
-  if (pageBytes < MIN_PAGE_BYTES || pageBytes > MAX_PAGE_BYTES || (pageBytes & (pageBytes - 1)) !== 0)
+  if (!isMetaPage(first)) throw explainFirstPage(file, first);
+  if (!PAGE_SIZES.includes(pageBytes))
     throw new QuoinError('CHECKPOINT_DAMAGED', `${path} is damaged: its page size is ${pageBytes}`);
   if (sizeBytes < 2 * pageBytes) throw truncatedError(path, sizeBytes);
   const second = file.readAt(pageBytes, META_BYTES);
@@ -74,11 +108,10 @@ function findPageSize(file: DiskFile): number | undefined {
     const bytes = file.readAt(at, 4);
     return bytes.length < 4 ? 0 : bytes.readUInt32LE(0);
   };
-  const sizes: number[] = [];
-  for (let size = MIN_PAGE_BYTES; size <= MAX_PAGE_BYTES; size *= 2) sizes.push(size);
   return (
-    sizes.find((size) => readField(size + MAGIC_AT) === MAGIC && readField(size + PAGE_SIZE_AT) === size) ??
-    sizes.find((size) => size === readField(PAGE_SIZE_AT))
+    PAGE_SIZES.find(
+      (size) => readField(size + MAGIC_AT) === MAGIC && readField(size + PAGE_SIZE_AT) === size,
+    ) ?? PAGE_SIZES.find((size) => size === readField(PAGE_SIZE_AT))
   );
 }
 
