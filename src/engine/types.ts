@@ -437,6 +437,11 @@ export interface DiskTable {
    * the method or returns undefined.
    */
   load?(sink: RecordSink): Iterable<number> | undefined;
+  /**
+   * Reads the table's files once, in short steps between which it may be written, and returns the first damage of each slot. A table
+   * whose `scan` costs no more than that lacks the method or returns undefined.
+   */
+  findDamage?(): Iterator<void, ReadonlyMap<number, Error>> | undefined;
 }
 
 /** The sizes of a data file after its last commit. Each is 0 if the file cannot be read. */

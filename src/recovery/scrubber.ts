@@ -6,6 +6,8 @@
  * records that have vanished from the disk or reappeared. A slot that is read in several batches is compared only if it has the
  * same digest at each of them. The keys of collections are passed on, to have their counts checked (`collection-scrubber.ts`).
  *
+ * The files of a table in memory have their records in the order of writing, so they are read once, before its slots.
+ *
  * Invariant: the scrubber uses at most its share of the event loop's time, even if a round takes very long.
  */
 import { QuoinError } from '../base/errors.js';
@@ -58,6 +60,10 @@ export class Scrubber {
   #nextStepMs = 0;
   /** Names of the tables that remain in this round. The last one is being read. */
   #tables: string[] = [];
+  /** The search for damage in the files of the current table while it runs, and then its result. Neither is there for other tables. */
+  #search: Iterator<void, ReadonlyMap<number, Error>> | undefined;
+  #searched: HostedTable['disk'];
+  #fileDamage: ReadonlyMap<number, Error> | undefined;
   #slot = 0;
   #keyHash = 0;
   /** The digest of the current slot at each batch so far, or undefined if it has changed. It may change back before the last one. */
@@ -121,17 +127,21 @@ export class Scrubber {
   #step(): void {
     const name = this.#tables.at(-1)!;
     const table = this.#options.engines.storedTables().get(name);
+    if (table !== undefined && this.#searchFiles(table)) return;
     // Slots without keys are skipped.
     while (table !== undefined && this.#slot < SLOT_COUNT && table.engine.keyCountInSlot(this.#slot) === 0)
       this.#nextSlot();
     if (table === undefined || this.#slot === SLOT_COUNT) {
       this.#tables.pop();
+      this.#beginSearch(undefined);
       this.#slot = 0;
       this.#keyHash = 0;
       if (this.#tables.length === 0) this.rounds++;
       return;
     }
     try {
+      const damage = this.#fileDamage?.get(this.#slot);
+      if (damage !== undefined) throw damage;
       const from = Math.max(this.#keyHash, slotToFirstKeyHash(this.#slot));
       const isWhole = this.#read(table, parseBucketId(name));
       this.#note(table, from, isWhole ? slotToFirstKeyHash(this.#slot + 1) : this.#keyHash);
@@ -147,6 +157,22 @@ export class Scrubber {
     this.#nextSlot();
   }
 
+  /** Takes a step of the search in the table's files. Returns false if it is done, or the table needs none. */
+  #searchFiles({ disk }: HostedTable): boolean {
+    // A table may be dropped and made again between two steps.
+    if (disk !== this.#searched) this.#beginSearch(disk);
+    if (this.#fileDamage !== undefined) return false;
+    const step = this.#search?.next();
+    if (step?.done === true) this.#fileDamage = step.value;
+    return step !== undefined;
+  }
+
+  #beginSearch(disk: HostedTable['disk']): void {
+    this.#searched = disk;
+    this.#search = disk?.findDamage?.();
+    this.#fileDamage = undefined;
+  }
+
   #nextSlot(): void {
     this.#slot++;
     this.#hasTruncatedKey = false;
@@ -159,7 +185,7 @@ export class Scrubber {
     let left = BATCH_BYTES;
     let lastKeyHash = -1;
     let isWhole = true;
-    (disk ?? engine).scan(
+    (this.#fileDamage === undefined ? (disk ?? engine) : engine).scan(
       Math.max(this.#keyHash, slotToFirstKeyHash(this.#slot)),
       slotToFirstKeyHash(this.#slot + 1),
       (keyHash, key, { value }) => {

@@ -1,8 +1,8 @@
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
-import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
+import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
 import { openStores } from '../../src/engine/disk/open-stores.js';
 import { RedoFiles } from '../../src/engine/disk/redo-files.js';
@@ -18,6 +18,7 @@ import { SequentialStore } from '../../src/engine/sequential/sequential-store.js
 import type { DiskStore, DiskWrite, Engine } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
+import { Scrubber } from '../../src/recovery/scrubber.js';
 import { variants } from '../support/effort.js';
 import { testDiskStore } from './support/disk-store-conformance.js';
 import { commit, contents, writeOf } from './support/disk-writes.js';
@@ -364,6 +365,32 @@ describe('the files of memory engines', () => {
     expect(engine.keyCount()).toBe(3000);
     expect(values.size).toBe(1);
     removeDirectory(copy);
+  });
+
+  test('are read once by a scrub, which has damaged slots written again', async () => {
+    await start();
+    for (let version = 1; version <= 3; version++) {
+      for (const write of writesOf(1000, `value ${version}`, version)) put(write);
+      await checkpoint();
+    }
+    const [path] = filesOf(directory) as [string];
+    const bytes = readFileSync(path);
+    bytes[bytes.indexOf('value 3 777')]! ^= 1;
+    writeFileSync(path, bytes);
+    const scrub = (): number[] => {
+      const slots: number[] = [];
+      const onDamaged = (_table: string, slot: number): void => void slots.push(slot);
+      Array.from(new Scrubber({ clock, engines: host, intervalMs: 1, share: 1, onDamaged }).readAll());
+      return slots;
+    };
+    const open = vi.spyOn(RealDisk.prototype, 'open');
+    const slots = scrub();
+    const opened = open.mock.calls.length;
+    open.mockRestore();
+    expect(slots).toEqual([keyHashToSlot(writeOf('key 777', '').keyHash)]);
+    expect(opened).toBeLessThan(5);
+    await checkpoint();
+    expect(scrub()).toEqual([]);
   });
 
   test('with damage give each key its newest value, or report the key as damaged', async () => {

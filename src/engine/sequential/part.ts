@@ -116,8 +116,12 @@ export class Part implements PartSlotRange {
     while (blocks.next().done !== true);
   }
 
-  /** `read`, one block at a time; yields the size of each. */
-  *blocks(fromKeyHash: number, toKeyHash: number, sink: RecordSink): Generator<number, void> {
+  get blockCount(): number {
+    return this.#index().length;
+  }
+
+  /** `read`, one block at a time, from the block with the index `first` on; yields the size of each. */
+  *blocks(fromKeyHash: number, toKeyHash: number, sink: RecordSink, first = 0): Generator<number, void> {
     if (this.sizeBytes === 0) return;
     const file = this.#open();
     if (file === undefined) {
@@ -126,7 +130,9 @@ export class Part implements PartSlotRange {
     }
     const reused = Buffer.allocUnsafeSlow(REUSED_BUFFER_BYTES);
     try {
-      for (const block of this.#index(file)) {
+      const blocks = this.#index(file);
+      for (let index = first; index < blocks.length; index++) {
+        const block = blocks[index]!;
         const { firstKeyHash, lastKeyHash, kind, payloadBytes, position } = block;
         if (firstKeyHash >= toKeyHash || lastKeyHash < fromKeyHash) continue;
         if (kind === BlockKind.records) {

@@ -3,16 +3,19 @@
  * sequentially (`load`). All other reads collect the records of a range of key hashes: only code that verifies the files needs
  * them, and they cost more.
  */
-import { KEY_HASH_END, KEY_HASHES_PER_SLOT } from '../../base/slots.js';
+import { KEY_HASH_END, KEY_HASHES_PER_SLOT, keyHashToSlot } from '../../base/slots.js';
 import { recordChecksum } from '../checksum.js';
 import type { EngineRecord } from '../record.js';
-import { formatKey, RecordDamaged } from '../repair/damage.js';
+import { DamageTracker, formatKey, RecordDamaged } from '../repair/damage.js';
 import type { DamageVisitor, DiskTable, RecordSink, RecordSummary, ScanVisitor } from '../types.js';
+import { BLOCK_HEADER_BYTES } from './blocks.js';
 import type { Part } from './part.js';
 import { RangeContent } from './range-content.js';
 
 /** Approximate bytes collected in one step. */
 const COLLECTED_BYTES = 8 << 20;
+/** Approximate bytes that `findDamage` reads in one step. */
+const CHECKED_BYTES = 256 * 1024;
 /** Key hashes collected in one step from a table of an earlier version, where the positions of the records are unknown. */
 const LEGACY_STEP_KEY_HASHES = 16 * KEY_HASHES_PER_SLOT;
 
@@ -44,6 +47,36 @@ export class SequentialTable implements DiskTable {
         yield readBytes / sizeBytes;
       }
     }
+  }
+
+  findDamage(): Iterator<void, ReadonlyMap<number, Error>> | undefined {
+    return this.legacyTable === undefined ? this.#findDamage() : undefined;
+  }
+
+  /** No file is open between two steps, because a checkpoint may replace a part, and the caller may never continue. */
+  *#findDamage(): Generator<void, ReadonlyMap<number, Error>> {
+    const found = new Map<number, Error>();
+    for (const part of this.parts) {
+      const damage = new DamageTracker();
+      const sink = toDamageSink(damage);
+      let next = 0;
+      // Blocks that are appended meanwhile wait for the next time, so that the search ends.
+      let count: number | undefined;
+      while (this.parts.includes(part) && next < (count ?? 1)) {
+        count ??= part.blockCount;
+        const read = readStep(part, next, sink);
+        if (read === 0) break;
+        next += read;
+        yield;
+      }
+      if (!this.parts.includes(part)) continue;
+      for (const { fromKeyHash, toKeyHash, key, version } of damage.listParts(0, KEY_HASH_END)) {
+        const error = this.#damaged(fromKeyHash, key, version);
+        for (let slot = keyHashToSlot(fromKeyHash); slot <= keyHashToSlot(toKeyHash - 1); slot++)
+          if (!found.has(slot)) found.set(slot, error);
+      }
+    }
+    return found;
   }
 
   /** Yields the content of this key hash range in batches. */
@@ -150,6 +183,32 @@ export class SequentialTable implements DiskTable {
       version,
     });
   }
+}
+
+/** Returns a sink that keeps only the damage which no later record has made irrelevant. */
+function toDamageSink(damage: DamageTracker): RecordSink {
+  const heal = (keyHash: number, key: Buffer): void => {
+    if (damage.size > 0) damage.heal(keyHash, key);
+  };
+  return {
+    put: heal,
+    remove: heal,
+    clear: (fromKeyHash, toKeyHash) => damage.clearRange(fromKeyHash, toKeyHash),
+    damaged: (keyHash, key, version) => void damage.add(keyHash, key, version),
+    unreadable: (fromKeyHash, toKeyHash) => damage.addRange(fromKeyHash, toKeyHash),
+  };
+}
+
+/** Reads some blocks from the index `first` on, and returns their number. */
+function readStep(part: Part, first: number, sink: RecordSink): number {
+  let count = 0;
+  let readBytes = 0;
+  for (const sizeBytes of part.blocks(0, KEY_HASH_END, sink, first)) {
+    count++;
+    readBytes += BLOCK_HEADER_BYTES + sizeBytes;
+    if (readBytes >= CHECKED_BYTES) break;
+  }
+  return count;
 }
 
 function collectFrom(table: DiskTable, fromKeyHash: number, toKeyHash: number): RangeContent {
