@@ -2,7 +2,7 @@
 
 export { parseBucket, parseBucketChanges } from './buckets.js';
 export { parseEngine } from './parse.js';
-export { checkPasswords, looksLikePlaceholder } from './placeholders.js';
+export { checkPasswords } from './placeholders.js';
 export { checkConfiguration, parseConfiguration } from './read.js';
 export { toConfigurationDocument } from './render.js';
 export type { NodeSelection } from './shards/own-node.js';

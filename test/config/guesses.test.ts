@@ -80,6 +80,12 @@ test.each([
   expect(loadConfiguration(undefined, [assignment]).warnings).toEqual([expect.stringContaining(key)]);
 });
 
+test("a placeholder as Slack's signing secret stops the start", () => {
+  expect(() => loadConfiguration(undefined, ['slack.signingSecret=$MY_SECRET'])).toThrow(
+    'slack.signingSecret: looks like a placeholder',
+  );
+});
+
 test('variables that are expanded get no warning, nor do rules with tags', () => {
   vi.stubEnv(NAME, 'a');
   const users = 'security.users=[{name: a, password: b, rules: "%R~{a}:* %W~b +get"}]';

@@ -1,5 +1,6 @@
 /** The secrets of the Slack server: from the configuration, otherwise from the environment, so that they need not be in a file. */
 import { QuoinError } from '../../base/errors.js';
+import { checkSecret } from '../../config/placeholders.js';
 import type { SlackConfiguration } from '../../config/types.js';
 
 export interface SlackSecrets {
@@ -20,6 +21,7 @@ export function slackSecrets(
       'CONFIG_INVALID',
       'slack.signingSecret: is missing; give it there or in QUOIN_SLACK_SIGNING_SECRET',
     );
+  checkSecret(signingSecret, 'slack.signingSecret or QUOIN_SLACK_SIGNING_SECRET');
   const botToken = configuration.botToken ?? environment.QUOIN_SLACK_BOT_TOKEN ?? '';
   if (botToken !== '' && !botToken.startsWith('xoxb-'))
     throw new QuoinError(

@@ -6,7 +6,6 @@ import { QuoinError } from '../../base/errors.js';
 import {
   checkPasswords,
   findUnexpandedKeys,
-  looksLikePlaceholder,
   type NodeConfiguration,
   type NodeSelection,
   parseConfiguration,
@@ -74,19 +73,9 @@ function findIneffectiveSettings({ node, cluster }: NodeConfiguration): readonly
     : [];
 }
 
-/** Returns the keys of Slack's secrets that look like placeholders. */
-function findPlaceholderSecrets({ slack }: NodeConfiguration): readonly string[] {
-  return (['signingSecret', 'botToken'] as const)
-    .filter((key) => looksLikePlaceholder(slack?.[key]))
-    .map((key) => `slack.${key}`);
-}
-
 /** Such a text is a valid value, so it gets only a warning. */
 function findPlaceholders(configuration: NodeConfiguration): readonly string[] {
-  return [
-    ...findUnexpandedKeys(toConfigurationDocument(configuration)),
-    ...findPlaceholderSecrets(configuration),
-  ].map(
+  return findUnexpandedKeys(toConfigurationDocument(configuration)).map(
     (key) =>
       `${key} looks like a placeholder, but is used as written: only a whole value \${NAME} is replaced`,
   );
