@@ -60,7 +60,7 @@ async function startExpiredTwice(
   return login;
 }
 
-test('a cluster with expired certificates forms and restarts, and warns before it loses its authority', async () => {
+test('a cluster with expired certificates forms and restarts, and gives up its authority only if that is confirmed', async () => {
   const port = await freeBasePort(quoinPortOffsets(2));
   const login = await startExpiredTwice(port, [
     '--hosts',
@@ -68,7 +68,10 @@ test('a cluster with expired certificates forms and restarts, and warns before i
     '--base-port',
     String(port),
   ]);
-  const { err } = await quoin(['cluster', 'remove', 'n1', '--no-wait'], login);
+  const remove = ['cluster', 'remove', 'n1', '--no-wait'];
+  const refused = await quoin(remove, login);
+  expect([refused.code, refused.err]).toEqual([1, expect.stringContaining('nothing was changed')]);
+  const { err } = await quoin([...remove, '--yes'], login);
   expect(err).toContain('warning: n1 is the only node with the certificate authority');
 });
 

@@ -77,8 +77,14 @@ async function removeNode(removal: NodeRemoval, options: LeavingOptions, context
   const { id, prompt, startedMessage, doneMessage, json } = removal;
   await withCluster(options, io, async (client) => {
     const status = await fetchClusterStatus(client, options.timeout);
-    const { http, up } = checkLeaving(status, id);
+    const { http, up, hasAuthority } = checkLeaving(status, id);
     const warning = findAuthorityWarning(status.nodes, id);
+    const isUnconfirmed = options.yes !== true && !canPrompt(io, options.json);
+    // The folder of a node that is down may be lost already, and its removal is urgent.
+    if (warning !== undefined && up && hasAuthority === true && isUnconfirmed)
+      throw new QuoinError('CONDITION_FAILED', `nothing was changed: ${warning}`, {
+        remedy: 'Then run the command again, or add --yes if you keep the authority elsewhere.',
+      });
     if (warning !== undefined) printLine(io.stderr, `warning: ${warning}`);
     if (
       options.yes !== true &&
