@@ -54,7 +54,7 @@ export function formatUnfinishedRestore(bucket: string): string {
 
 /** Returns the message of the error RESTORING, and the warning in the status of a node. */
 export function describeRestoring(bucket: string): string {
-  return `${formatUnfinishedRestore(bucket)}; if it was interrupted, run the same 'quoin restore' again without --replace or --overwrite, which keeps later writes but brings back keys that were deleted since, or give it up with '${formatAbandonCommand([bucket])} --keep', which leaves the bucket as it is`;
+  return `${formatUnfinishedRestore(bucket)}; if it was interrupted, run the same 'quoin restore' again without --replace or --overwrite, which keeps later writes, or give it up with '${formatAbandonCommand([bucket])} --keep', which leaves the bucket as it is`;
 }
 
 /** Below level 6, a leader rejects a worker's command with exactly this text, by which the client's node recognizes it. */

@@ -29,10 +29,11 @@ import { decodeMember } from '../../types/members.js';
 import { ORDER, toOrderName } from '../../types/sorted-set.js';
 import { GROUP_RECORDS } from '../../types/stream/stream.js';
 import { capDeliveryTime } from '../../types/stream/stream-group.js';
-import type { RecordWriter, RestoreCommands } from './record-writer.js';
+import type { RestoreMarks } from './marks.js';
+import type { RecordWriter } from './record-writer.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup } from './staging.js';
-import { checkHoldsCollections, type Target, writeRestoreMarker } from './targets.js';
+import { checkHoldsCollections, type Target } from './targets.js';
 import { encodeField, toCollectionCommand, toElementCommand, toFieldTtlCommand } from './write-commands.js';
 
 const NOTHING = Buffer.alloc(0);
@@ -65,7 +66,6 @@ export interface WrittenCollection {
 }
 
 export interface CollectionWriterOptions {
-  readonly commands: RestoreCommands;
   /** Called often while staged records are written. */
   readonly onProgress: () => void;
   /** Returns random bytes for the ids of collections. The simulator passes a seeded source. */
@@ -76,7 +76,7 @@ export interface CollectionWriterOptions {
 
 export class CollectionWriter {
   readonly #clusterTimeMs: number;
-  readonly #commands: RestoreCommands;
+  readonly #marks: RestoreMarks;
   readonly #writer: RecordWriter;
   readonly #onProgress: () => void;
   readonly #drawBytes: (sizeBytes: number) => Buffer;
@@ -84,24 +84,21 @@ export class CollectionWriter {
   readonly #fieldTtls = new SortedSpool();
   #fieldTtlCount = 0;
 
-  constructor(writer: RecordWriter, options: CollectionWriterOptions) {
-    const {
-      commands,
-      onProgress,
-      drawBytes = randomBytes,
-      clusterTimeMs = Number.POSITIVE_INFINITY,
-    } = options;
+  constructor(writer: RecordWriter, marks: RestoreMarks, options: CollectionWriterOptions) {
+    const { onProgress, drawBytes = randomBytes, clusterTimeMs = Number.POSITIVE_INFINITY } = options;
     this.#clusterTimeMs = clusterTimeMs;
     this.#drawBytes = drawBytes;
-    this.#commands = commands;
+    this.#marks = marks;
     this.#writer = writer;
     this.#onProgress = onProgress;
   }
 
+  /** Of a collection that an earlier run has restored, only the TTLs of fields are written. */
   async write(
     target: Target,
     group: RecordGroup,
     collection: CollectionMetadata,
+    isRestored: boolean,
   ): Promise<WrittenCollection> {
     checkHoldsCollections(target.from, target);
     const { key, expiresAtMs } = group.metadata;
@@ -112,11 +109,12 @@ export class CollectionWriter {
     let sentCount = 0;
     let isLarge = false;
     for (const [name, value] of this.#selectElements(group, collection, id, counts)) {
+      if (isRestored) continue;
       commands.push(toElementCommand(target.run, key, name, value));
       sentCount++;
       sizeBytes += key.length + name.length + value.length;
       if (this.#writer.limit.computeShare(commands.length, sizeBytes) < PIPELINE_SHARE) continue;
-      if (!isLarge) await writeRestoreMarker(this.#commands, target, { key, id });
+      if (!isLarge) await this.#marks.setUnfinished(target, { key, id });
       isLarge = true;
       await this.#writer.write(target.name, commands.splice(0));
       sizeBytes = 0;
@@ -124,13 +122,14 @@ export class CollectionWriter {
     }
     if (counts.live === 0 && collection.type !== 'stream')
       return { isWritten: false, foundCount: counts.found };
+    if (isRestored) return { isWritten: true, foundCount: counts.found };
     if (isLarge) await this.#writer.finish();
     const stored = encodeMetadata({ ...collection, id, count: counts.live });
     commands.push(toCollectionCommand(target.run, { key, value: stored, expiresAtMs }, sentCount));
     await this.#writer.write(target.name, commands);
     if (isLarge) {
       await this.#writer.finish();
-      await writeRestoreMarker(this.#commands, target);
+      await this.#marks.setUnfinished(target, undefined);
     }
     return { isWritten: true, foundCount: counts.found };
   }

@@ -16,7 +16,7 @@ import { type BucketRun, toFlushCommand, toMarkCommand, toUnmarkCommand } from '
 
 /** A leader that was just elected may lose the fence in a flush. */
 const MAX_FLUSHES = 3;
-const NO_SPACE: ReadonlySet<ErrorCode> = new Set(['OUT_OF_MEMORY', 'DISK_FULL']);
+export const NO_SPACE: ReadonlySet<ErrorCode> = new Set(['OUT_OF_MEMORY', 'DISK_FULL']);
 export const WRITING: RestorePhase = 'writing';
 
 /** Advises a run that has lost its bucket. Another one may have finished, and the application may have written since. */

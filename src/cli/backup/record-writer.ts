@@ -5,6 +5,7 @@
  * write that depends on another one must follow a call of `finish`.
  */
 
+import { QuoinError } from '../../base/errors.js';
 import type { CommandArgv } from '../../client/transport/resp-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import { BatchLimit, type BatchTiming, isSlowClusterError, retryWhileSlow } from './slow-cluster.js';
@@ -13,6 +14,10 @@ import { BatchLimit, type BatchTiming, isSlowClusterError, retryWhileSlow } from
 const PIPELINE_COMMANDS = 256;
 /** A batch that exceeds the limit this many times is sent in parts. It was buffered before the cluster turned out to be slow. */
 const MAX_BATCH_SHARE = 2;
+/** A node cannot evict writes that are still in flight, so a batch takes at most this share of a bucket that evicts. */
+const EVICTING_SHARE = 1 / 32;
+/** About the memory that a record takes besides its key and value. */
+const RECORD_BYTES = 64;
 
 /** The part of `Commands` with which a restore writes. */
 export interface RestoreCommands {
@@ -21,6 +26,16 @@ export interface RestoreCommands {
 
 /** Runs before each batch for a bucket, and rejects if that bucket may no longer be written. */
 export type BucketCheck = (bucket: string) => Promise<void>;
+
+export interface WrittenBuckets {
+  readonly check?: BucketCheck | undefined;
+  /** Returns the memory limit of a bucket that evicts. */
+  readonly findEvictionLimit?: (bucket: string) => number | undefined;
+  /** Runs when such a bucket cannot free enough memory for a command by itself. Returns whether the restore goes on without it. */
+  readonly leaveOut?: (bucket: string, command: CommandArgv) => boolean;
+  /** Runs after each full batch, with the last position that `reach` had been given before it was sent. */
+  readonly onWritten?: (bucket: string, position: number) => Promise<void>;
+}
 
 interface Pipeline {
   readonly bucket: string;
@@ -36,17 +51,21 @@ function measureCommand(argv: CommandArgv): number {
 export class RecordWriter {
   readonly limit: BatchLimit;
   readonly #commands: RestoreCommands;
-  readonly #checkBucket: BucketCheck | undefined;
+  readonly #buckets: WrittenBuckets;
   /** The pipelines of the next batch, by the name of their bucket. */
   #batch = new Map<string, CommandArgv[][]>();
   #batchCommands = 0;
   #batchBytes = 0;
+  /** The memory that the next batch takes in each bucket that evicts. */
+  readonly #evictingBytes = new Map<string, number>();
+  /** The positions that `onWritten` has not been given yet. */
+  #positions = new Map<string, number>();
   #writing: Promise<unknown> = Promise.resolve();
   /** Size of all commands so far. */
   sizeBytes = 0;
 
-  constructor(commands: RestoreCommands, timing?: BatchTiming, checkBucket?: BucketCheck) {
-    this.#checkBucket = checkBucket;
+  constructor(commands: RestoreCommands, timing?: BatchTiming, buckets: WrittenBuckets = {}) {
+    this.#buckets = buckets;
     this.limit = new BatchLimit(timing);
     this.#commands = commands;
   }
@@ -63,19 +82,36 @@ export class RecordWriter {
     this.sizeBytes += sizeBytes;
     this.#batchBytes += sizeBytes;
     this.#batchCommands += commands.length;
-    if (this.limit.computeShare(this.#batchCommands, this.#batchBytes) >= 1) await this.#send();
+    const fillsBucket = this.#addToEvicting(bucket, sizeBytes + RECORD_BYTES * commands.length);
+    if (fillsBucket || this.limit.computeShare(this.#batchCommands, this.#batchBytes) >= 1)
+      await this.#send(true);
+  }
+
+  /** Notes that all keys of the bucket before this position have been passed to `write`. */
+  reach(bucket: string, position: number): void {
+    this.#positions.set(bucket, position);
+  }
+
+  /** Returns whether the bucket evicts, and the batch has as much for it as it may. */
+  #addToEvicting(bucket: string, memoryBytes: number): boolean {
+    const limitBytes = this.#buckets.findEvictionLimit?.(bucket);
+    if (limitBytes === undefined) return false;
+    const total = (this.#evictingBytes.get(bucket) ?? 0) + memoryBytes;
+    this.#evictingBytes.set(bucket, total);
+    return total >= limitBytes * EVICTING_SHARE;
   }
 
   /** Resolves when all is written. */
   async finish(): Promise<void> {
-    await this.#send();
+    await this.#send(false);
     await this.#writing;
   }
 
-  async #send(): Promise<void> {
+  async #send(isFull: boolean): Promise<void> {
     await this.#writing;
     if (this.#batchCommands === 0) return;
-    if (this.#checkBucket !== undefined) await Promise.all([...this.#batch.keys()].map(this.#checkBucket));
+    const { check } = this.#buckets;
+    if (check !== undefined) await Promise.all([...this.#batch.keys()].map(check));
     const pipelines = [...this.#batch].flatMap(([bucket, all]) =>
       all.map((commands) => ({ bucket, commands })),
     );
@@ -83,16 +119,35 @@ export class RecordWriter {
     this.#batch = new Map();
     this.#batchCommands = 0;
     this.#batchBytes = 0;
-    this.#writing =
+    this.#evictingBytes.clear();
+    const written =
       share > MAX_BATCH_SHARE ? this.#writeInParts(pipelines) : this.#writeAtOnce(pipelines, share);
+    this.#writing = isFull ? this.#reportPositions(written) : written;
     // The next call of `write` or `finish` reports a failure.
     this.#writing.catch(() => undefined);
   }
 
+  async #reportPositions(written: Promise<void>): Promise<void> {
+    const positions = this.#positions;
+    this.#positions = new Map();
+    await written;
+    for (const [bucket, position] of positions) await this.#buckets.onWritten?.(bucket, position);
+  }
+
+  async #writePipeline(bucket: string, commands: readonly CommandArgv[]): Promise<void> {
+    try {
+      await this.#commands.in(bucket).writeIdempotent(commands);
+    } catch (error) {
+      const { findEvictionLimit, leaveOut } = this.#buckets;
+      const isFull = error instanceof QuoinError && error.code === 'OUT_OF_MEMORY';
+      if (!isFull || findEvictionLimit?.(bucket) === undefined) throw error;
+      if (commands.length > 1) for (const command of commands) await this.#writePipeline(bucket, [command]);
+      else if (leaveOut?.(bucket, commands[0]!) !== true) throw error;
+    }
+  }
+
   async #writeAtOnce(pipelines: readonly Pipeline[], share: number): Promise<void> {
-    const writes = pipelines.map(({ bucket, commands }) =>
-      this.#commands.in(bucket).writeIdempotent(commands),
-    );
+    const writes = pipelines.map(({ bucket, commands }) => this.#writePipeline(bucket, commands));
     try {
       await this.limit.measure(share, () => Promise.all(writes));
     } catch (error) {
@@ -114,7 +169,7 @@ export class RecordWriter {
     while (count < commands.length && this.limit.computeShare(count, sizeBytes) < 1)
       sizeBytes += measureCommand(commands[count++]!);
     await this.limit.measure(this.limit.computeShare(count, sizeBytes), () =>
-      this.#commands.in(bucket).writeIdempotent(commands.slice(0, count)),
+      this.#writePipeline(bucket, commands.slice(0, count)),
     );
     commands.splice(0, count);
   }

@@ -1,18 +1,20 @@
 /** Writes the records of one backup into prepared buckets: plain strings and inline collections as they are read, everything else from `staging.ts`. */
 import { LIMITS } from '../../base/limits.js';
-import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
+import { isStructureKey, RESTORE_MARK_KEY } from '../../base/restore-mark.js';
+import type { CommandArgv } from '../../client/transport/resp-client.js';
 import { formatKey } from '../../engine/repair/damage.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../types/collections/stored-value.js';
 import { endRun } from './bucket-runs.js';
 import { CollectionWriter, type CollectionWriterOptions, hasExpired, joinChunks } from './collections.js';
 import { dumpInline } from './inline-collections.js';
-import { type BucketCheck, RecordWriter } from './record-writer.js';
+import { RestoreMarks } from './marks.js';
+import { type BucketCheck, RecordWriter, type RestoreCommands } from './record-writer.js';
 import type { BatchTiming } from './slow-cluster.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import { type RecordGroup, type Staging, toSortName } from './staging.js';
 import { checkHoldsCollections, type Target } from './targets.js';
-import { toDumpCommand, toSetCommands } from './write-commands.js';
+import { toDumpCommand, toSetCommands, writesWholeKey } from './write-commands.js';
 
 /** Further warnings about single keys are only counted. */
 const MAX_WARNINGS = 20;
@@ -27,6 +29,7 @@ export interface RestoredKeys {
 }
 
 export interface RestoreRunOptions extends CollectionWriterOptions {
+  readonly commands: RestoreCommands;
   /** The target buckets, by bucket id in the backup. Each is added before its first record is written. */
   readonly targets: ReadonlyMap<number, Target>;
   readonly warn: (text: string) => void;
@@ -41,6 +44,8 @@ export class RestoreRun {
   readonly #writer: RecordWriter;
   readonly #collections: CollectionWriter;
   readonly #keys = new Map<Target, number>();
+  /** The targets that have been given a key, by name, and the position of each (`marks.ts`). */
+  readonly #begun = new Map<string, { readonly target: Target; position: number }>();
   readonly #sortedRun = new SortedSpool(Number.POSITIVE_INFINITY);
   #expired = 0;
   #skipped = 0;
@@ -49,8 +54,14 @@ export class RestoreRun {
 
   constructor(options: RestoreRunOptions) {
     this.#options = options;
-    this.#writer = new RecordWriter(options.commands, options.timing, options.checkBucket);
-    this.#collections = new CollectionWriter(this.#writer, options);
+    const marks = new RestoreMarks(options.commands);
+    this.#writer = new RecordWriter(options.commands, options.timing, {
+      check: options.checkBucket,
+      findEvictionLimit: (name) => this.#begun.get(name)?.target.evictsAtBytes,
+      leaveOut: (name, command) => this.#leaveOut(this.#begun.get(name)!.target, command),
+      onWritten: (name, position) => marks.advance(this.#begun.get(name)!.target, position),
+    });
+    this.#collections = new CollectionWriter(this.#writer, marks, options);
   }
 
   get writtenBytes(): number {
@@ -63,11 +74,37 @@ export class RestoreRun {
    */
   async writeWhole(record: SpooledRecord): Promise<void> {
     const target = this.#options.targets.get(record.bucketId);
-    if (target?.hasStoredOrder !== true || (this.#keys.get(target) ?? 0) < LIMITS.maxUnsortedKeys)
-      return this.#writeRecord(record);
+    if (target === undefined || this.#skipRestored(target, record)) return;
+    if (target.hasStoredOrder !== true || (this.#keys.get(target) ?? 0) < LIMITS.maxUnsortedKeys) {
+      await this.#writeRecord(record);
+      this.#reach(target);
+      return;
+    }
     this.#sortedRun.put(toSortName(record.bucketId, record.key), record);
-    if (this.#sortedRun.memoryBytes >= RUN_MEMORY_FACTOR * LIMITS.sortedRunBytes)
-      await this.#writeSortedRun();
+    if (this.#sortedRun.memoryBytes < RUN_MEMORY_FACTOR * LIMITS.sortedRunBytes) return;
+    await this.#writeSortedRun();
+    for (const begun of this.#begun.values()) this.#reach(begun.target);
+  }
+
+  /**
+   * Moves the target's position past this key, and returns whether an earlier run has restored it. Keys of tables and queues are always
+   * written: no application can delete them during a restore, and they must be complete.
+   */
+  #pass(target: Target, { key }: SpooledRecord): boolean {
+    const begun = this.#begun.get(target.name) ?? { target, position: 0 };
+    this.#begun.set(target.name, begun);
+    return ++begun.position <= (target.progress?.position ?? 0) && !isStructureKey(key);
+  }
+
+  /** Like `#pass`, and counts a key that is restored already. */
+  #skipRestored(target: Target, record: SpooledRecord): boolean {
+    const isRestored = this.#pass(target, record);
+    if (isRestored && this.#admits(target, record)) this.#count(target);
+    return isRestored;
+  }
+
+  #reach({ name }: Target): void {
+    this.#writer.reach(name, this.#begun.get(name)!.position);
   }
 
   async #writeSortedRun(): Promise<void> {
@@ -110,7 +147,18 @@ export class RestoreRun {
     return false;
   }
 
-  #warn({ from }: Target, { key }: SpooledRecord, problem: string): void {
+  /** A key for which eviction finds no space is as good as evicted, unless a value that it should replace would stay. */
+  #leaveOut(target: Target, command: CommandArgv): boolean {
+    if (!writesWholeKey(command) || (target.hasKeys && target.run?.overwrites !== false)) return false;
+    this.#warn(
+      target,
+      { key: Buffer.from(command[1]!) },
+      'counts as evicted: maxMemory leaves no space for it',
+    );
+    return true;
+  }
+
+  #warn({ from }: Target, { key }: Pick<SpooledRecord, 'key'>, problem: string): void {
     if (++this.#warnings <= MAX_WARNINGS)
       this.#options.warn(`key ${formatKey(key)} of bucket '${from.name}' ${problem}`);
   }
@@ -121,20 +169,23 @@ export class RestoreRun {
     await this.#writeSortedRun();
     for (const { record, hasElements } of staging.keys()) {
       const target = targets.get(record.bucketId);
-      if (!hasElements) await this.#writeRecord(record);
+      if (target === undefined) continue;
+      if (!hasElements) {
+        if (!this.#skipRestored(target, record)) await this.#writeRecord(record);
+        this.#reach(target);
+      }
       // QUOIN.PLACE would leave the elements of a former collection behind.
-      else if (
-        target?.hasKeys === true &&
-        target.run === undefined &&
-        record.key.length <= LIMITS.maxKeyBytes
-      )
+      else if (target.hasKeys && target.run === undefined && record.key.length <= LIMITS.maxKeyBytes)
         await this.#writer.write(target.name, [['DEL', record.key]]);
       onProgress();
     }
     await this.#writer.finish();
     for (const group of staging.groups()) {
       const target = targets.get(group.metadata.bucketId);
-      if (target !== undefined && this.#admits(target, group.metadata)) await this.#writeGroup(target, group);
+      if (target === undefined) continue;
+      const isRestored = this.#pass(target, group.metadata);
+      if (this.#admits(target, group.metadata)) await this.#writeGroup(target, group, isRestored);
+      this.#reach(target);
       onProgress();
     }
     await this.#collections.finish(targets);
@@ -151,17 +202,19 @@ export class RestoreRun {
     return { buckets, expired: this.#expired, skipped: this.#skipped };
   }
 
-  async #writeGroup(target: Target, group: RecordGroup): Promise<void> {
+  async #writeGroup(target: Target, group: RecordGroup, isRestored: boolean): Promise<void> {
     const { metadata } = group;
     const collection = decodeMetadata(metadata.value);
     if (collection?.id === undefined) {
-      await this.#set(target, {
-        ...metadata,
-        value: joinChunks(group, decodeChunksMetadata(metadata.value)!),
-      });
+      if (isRestored) this.#count(target);
+      else
+        await this.#set(target, {
+          ...metadata,
+          value: joinChunks(group, decodeChunksMetadata(metadata.value)!),
+        });
       return;
     }
-    const { isWritten, foundCount } = await this.#collections.write(target, group, collection);
+    const { isWritten, foundCount } = await this.#collections.write(target, group, collection, isRestored);
     if (isWritten) this.#count(target);
     else if (foundCount > 0) this.#expired++;
     else this.#skipped++;

@@ -248,6 +248,7 @@ class Restore {
       client,
       commands,
       mark: moment === 0 ? metadata.id : `${metadata.id}/${moment}`,
+      order: this.#part.moment === undefined ? 'file' : 'archive',
       replaces,
       overwrites,
       keys: this.#keys,

@@ -48,6 +48,18 @@ export interface Target extends WrittenBucket {
   readonly mark: string;
   /** True if the bucket keeps the keys of an interrupted restore, or its former ones. */
   readonly hasKeys: boolean;
+  /** The position up to which earlier runs have restored the bucket (`marks.ts`), and the order in which it counts. */
+  readonly progress?: { readonly order: RestoreOrder; readonly position: number };
+  /** The memory limit of a bucket that evicts. */
+  readonly evictsAtBytes?: number | undefined;
+}
+
+/** The keys of one file are restored in another order when it is read as a part of an archive. */
+export type RestoreOrder = 'file' | 'archive';
+
+export interface UnfinishedCollection {
+  readonly key: Buffer;
+  readonly id: CollectionId;
 }
 
 /** `a=b` restores bucket a as b. */
@@ -81,15 +93,17 @@ export function checkHoldsCollections(
 
 /**
  * Writes the key that marks an incomplete restore. While a large collection is written, the value names it, so that the next run
- * can remove its elements.
+ * can remove its elements. A position comes last, where 0.9 ignores it.
  */
 export async function writeRestoreMarker(
   commands: RestoreCommands,
-  { name, mark, ttlMs, run }: Target,
-  unfinished?: { readonly key: Buffer; readonly id: CollectionId },
+  { name, mark, ttlMs, run, progress }: Target,
+  unfinished?: UnfinishedCollection,
+  position = progress?.position ?? 0,
 ): Promise<void> {
   const parts =
     unfinished === undefined ? [] : [unfinished.id.toString('hex'), unfinished.key.toString('hex')];
+  if (progress !== undefined && position > 0) parts.push(`${progress.order}=${position}`);
   const command = toMarkCommand(run, RESTORE_MARK_KEY, [mark, ...parts].join(' '), ttlMs !== 0);
   await retryWhileSlow(() => commands.in(name).writeIdempotent([command]));
 }
@@ -114,6 +128,7 @@ export interface TargetsOptions {
   readonly commands: Commands;
   /** Value of the key that marks an incomplete restore. */
   readonly mark: string;
+  readonly order: RestoreOrder;
   readonly replaces: boolean;
   readonly overwrites?: boolean;
   /** Number of keys in the backup by bucket id, if they were counted. */
@@ -128,6 +143,10 @@ export interface TargetsOptions {
 /** Only a bucket whose keys live together and are never evicted can hold tables and queues. */
 function needsFence({ keys, eviction = 'noeviction', maxIdleMs = 0 }: JsonObject): boolean {
   return keys === 'together' && eviction === 'noeviction' && maxIdleMs === 0;
+}
+
+function findEvictionLimit({ eviction = 'noeviction', maxMemoryBytes = 0 }: JsonObject): number | undefined {
+  return eviction === 'noeviction' || maxMemoryBytes === 0 ? undefined : Number(maxMemoryBytes);
 }
 
 /** Returns whether the bucket has a key other than a fence. */
@@ -262,7 +281,7 @@ export class RestoreTargets {
   /** Creates, empties and marks the target of a bucket of the backup. */
   async open(bucketId: number): Promise<void> {
     invariant(this.needsOpening(bucketId), 'a wanted bucket is emptied once');
-    const { commands } = this.#options;
+    const { commands, order } = this.#options;
     const named = this.#wanted.get(bucketId)!;
     const { bucket: from, name } = named;
     const plan = this.#plans.get(name) ?? 'empty';
@@ -271,7 +290,7 @@ export class RestoreTargets {
     const found = await this.#findOrCreate(named);
     this.#warnOfDifferences(named, found);
     const { run } = await this.#drawRun(name, found);
-    const target = {
+    let target: Target = {
       from,
       name,
       ttlMs: Number(found.ttlMs ?? 0),
@@ -280,6 +299,8 @@ export class RestoreTargets {
       mark,
       hasKeys: plan !== 'empty',
       run,
+      progress: { order, position: 0 },
+      evictsAtBytes: findEvictionLimit(found),
     };
     const bucket = commands.in(name);
     const fence = needsFence(found) ? new RestoreFence(bucket, name, mark, run) : undefined;
@@ -287,7 +308,7 @@ export class RestoreTargets {
     await beginRun(bucket, run);
     if (plan === 'empty') await this.#empty(target, fence);
     else if (plan === 'merge') await this.#beginMerge(named, target, fence);
-    else await this.#resume(target);
+    else target = { ...target, progress: { order, position: await this.#resume(target, fence) } };
     await writeRestoreMarker(commands, target);
     await fence?.beginWriting();
     this.opened.set(bucketId, target);
@@ -325,13 +346,20 @@ export class RestoreTargets {
     return created;
   }
 
-  async #resume({ name, mark, run }: Target): Promise<void> {
-    const bucket = this.#options.commands.in(name);
+  /** Returns the position at which to go on. */
+  async #resume({ name, mark, run }: Target, fence: RestoreFence | undefined): Promise<number> {
+    const { commands, order } = this.#options;
+    const bucket = commands.in(name);
     const marker = await readRestoreMarker(bucket);
-    if (marker[0] === mark) return await removeUnfinished(bucket, run, marker);
-    throw new QuoinError('CONDITION_FAILED', `the restore into bucket '${name}' has ended meanwhile`, {
-      remedy: CHECK_OTHER_RUN,
-    });
+    if (marker[0] !== mark)
+      throw new QuoinError('CONDITION_FAILED', `the restore into bucket '${name}' has ended meanwhile`, {
+        remedy: CHECK_OTHER_RUN,
+      });
+    await removeUnfinished(bucket, run, marker);
+    const [, markedOrder, position] = /^(\w+)=(\d+)$/.exec(marker.at(-1)!) ?? [];
+    if (markedOrder !== order || run?.overwrites !== false) return 0;
+    // A flush removes the fence, and a run that has not noticed it yet writes its mark again.
+    return (await fence?.isWriting()) === false ? 0 : Number(position);
   }
 
   async #beginMerge(

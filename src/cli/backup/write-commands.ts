@@ -111,3 +111,8 @@ export function toDiscardCommand(run: Run, key: Buffer, id: CollectionId): Comma
   if (run !== undefined) return toRunWrite(run, key, 0, 'DISCARD', id);
   return ['QUOIN.PLACE', key, toPlacedRemovalMarker(id), '', '1'];
 }
+
+/** Returns whether the command comes from `toSetCommands` or `toDumpCommand`, so that no other one depends on it. */
+export function writesWholeKey([name, , , , , operation]: CommandArgv): boolean {
+  return ['SET', 'RESTORE', 'QUOIN.RESTORESET'].includes(String(name)) || operation === 'DUMP';
+}

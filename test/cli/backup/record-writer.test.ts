@@ -87,3 +87,21 @@ test('a record that cannot be written makes the writer fail', async () => {
   await expect(writer.finish()).rejects.toThrow('no space');
   store.close();
 });
+
+test('a bucket that evicts gets a small part of its memory at a time, and other buckets get full batches', async () => {
+  const pipelines: Record<string, number[]> = { cache: [], other: [] };
+  const commands = {
+    in: (bucket: string) => ({
+      write: () => Promise.resolve(null),
+      writeIdempotent: (sent: readonly CommandArgv[]) =>
+        Promise.resolve(void pipelines[bucket]!.push(sent.length)),
+    }),
+  };
+  const findEvictionLimit = (bucket: string) => (bucket === 'cache' ? 256 * 1024 : undefined);
+  const writer = new RecordWriter(commands, undefined, { findEvictionLimit });
+  for (const bucket of ['cache', 'other'])
+    for (let index = 0; index < 200; index++)
+      await writer.write(bucket, [['SET', `${index}`, 'x'.repeat(1000)]]);
+  await writer.finish();
+  expect([Math.max(...pipelines.cache!), pipelines.other]).toEqual([8, [200]]);
+});

@@ -45,6 +45,7 @@ async function restore(
     }));
   const warnings: string[] = [];
   const targets = new RestoreTargets(toNamed(withKeys), {
+    order: 'file',
     client: { map: cluster.map, request },
     commands: cluster.commands,
     mark: 'backup',

@@ -188,6 +188,39 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     ).toEqual(['newer', [-1]]);
   });
 
+  /** Interrupts the restore of many keys at its end. Returns the first that it has written of each kind, and one of a table. */
+  async function interruptLongRestore(): Promise<string[]> {
+    for (let index = 0; index < 40; index++) {
+      source('set', `plain:${index}`, 'saved');
+      source('set', `table:users:row:${index}`, 'saved');
+      source('xadd', `stream:${index}`, '1-1', 'a', 1);
+      source('hset', `large:${index}`, 'long', LONG, 'expiring', 'saved');
+      source('hexpire', `large:${index}`, 3600, 'FIELDS', 1, 'expiring');
+    }
+    file = new BackupWriter(cluster.store, cluster.buckets.get('source')!, false).save(createTestDirectory());
+    const isFieldTtl = (command: Command): boolean => String(command[5]) === 'FIELD';
+    // Batches that seem slow stay small.
+    let nowMs = 0;
+    const sent = (await interrupt(isFieldTtl, { monotonicMs: () => (nowMs += 10_000) })).map(([, key]) =>
+      String(key),
+    );
+    return ['plain:', 'stream:', 'table:'].map((prefix) => sent.find((key) => key.startsWith(prefix))!);
+  }
+
+  test('a resume does not bring back deleted keys, but completes tables and the TTLs of fields', async () => {
+    const [string, stream, row] = (await interruptLongRestore()) as [string, string, string];
+    expect(target('del', string, stream, row)).toBe(3);
+    await restore();
+    source('del', string, stream);
+    expect(readEverything(target)).toEqual(readEverything(source));
+  });
+
+  test('a resume with --overwrite brings back deleted keys', async () => {
+    expect(target('del', ...(await interruptLongRestore()))).toBe(3);
+    await restore({ overwrites: true });
+    expect(target('dbsize')).toBe(source('dbsize'));
+  });
+
   test.each(['finished', 'abandoned'])(
     'no late command of a run changes a bucket that was %s',
     async (end) => {
@@ -236,6 +269,23 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     await restore({ replaces: true });
     expect(readEverything(target)).toEqual(readEverything(source));
   });
+});
+
+test('a restore into a bucket that evicts goes on without a key for which there is no space', async () => {
+  cluster.createBucket({ name: 'target', engine: 'memory', maxMemory: '1mb', eviction: 'lru' });
+  const run = cluster.run.bind(cluster);
+  vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) =>
+    name === 'QUOIN.RESTORESET' && String(words[0]) === 'string'
+      ? ErrorReply.of('OUT_OF_MEMORY', 'no space')
+      : run(bucket, name, ...words),
+  );
+  const warnings: string[] = [];
+  await restore({ warn: (text) => warnings.push(text) });
+  expect(warnings).toContainEqual(expect.stringMatching(/string.* counts as evicted/));
+  source('del', 'string');
+  expect(readEverything(target)).toEqual(readEverything(source));
+  target('set', 'string', 'former');
+  await expect(restore({ overwrites: true })).rejects.toMatchObject({ code: 'OUT_OF_MEMORY' });
 });
 
 test('the advice for a forgotten restore leaves out the options that undo later writes', () => {
