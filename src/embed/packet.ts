@@ -12,8 +12,10 @@
  * Invariants: bytes are copied when they are added, so the caller may change its own at once; a small part is returned as a copy,
  * so that keeping it does not keep the frame.
  */
+
 import { ByteReader, ByteWriter, DecodeError } from '../base/encoding/bytes.js';
 import type { PlainReply } from '../base/encoding/plain-reply.js';
+import { RepeatedName } from '../base/encoding/repeated-name.js';
 import { ERRORS, type ErrorCode } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { QuorumChoice } from '../replication/request.js';
@@ -214,12 +216,14 @@ class PacketReader {
   }
 }
 
+const BUCKET_NAME = new RepeatedName();
+
 export class CallWriter extends PacketWriter {
   add(call: EmbeddedCall): void {
     const { writer } = this;
     writer.varint(call.id);
     writer.u8(CALL_COMMANDS.indexOf(call.command));
-    writer.string(call.bucket);
+    writer.bytes(BUCKET_NAME.encode(call.bucket));
     writer.varint(call.quorum?.r ?? BUCKET_DEFAULT);
     writer.varint(call.quorum?.w ?? BUCKET_DEFAULT);
     writer.varint(call.args.length);
@@ -240,7 +244,7 @@ export function readCalls(packet: Packet, visit: (call: EmbeddedCall) => void): 
     const id = reader.varint();
     const command = CALL_COMMANDS[reader.u8()];
     if (command === undefined) throw new DecodeError('a call of an unknown command');
-    const bucket = reader.string();
+    const bucket = BUCKET_NAME.decode(reader.bytes());
     const quorum = quorumFrom(reader.varint(), reader.varint());
     const args: Buffer[] = [];
     for (let left = reader.varint(); left > 0; left--) args.push(source.part());

@@ -5,6 +5,7 @@
  */
 
 import { decodeIndexPage } from '../../base/encoding/index-page.js';
+import { RepeatedName } from '../../base/encoding/repeated-name.js';
 import { findRangePrefix } from '../../base/key-range.js';
 import { toKeyCell, toPrefixCell } from '../../base/key-revisions.js';
 import { hash32 } from '../../base/slots.js';
@@ -22,6 +23,7 @@ const COLLECTION_READS: ReadonlySet<string> = new Set([
   ...['SCARD', 'SISMEMBER', 'SMEMBERS', 'ZCARD', 'ZCOUNT', 'ZRANGE', 'ZRANK', 'ZREVRANK', 'ZSCORE'],
   'QUOIN.VERSION',
 ]);
+const COMMAND_NAME = new RepeatedName();
 const READ_INDEX = 'QUOIN.READ-INDEX';
 /** A request with more bytes is not worth its id. */
 export const MAX_KEPT_REQUEST_BYTES = 1024;
@@ -35,7 +37,8 @@ export function mayBeKept(command: CommandName): boolean {
 
 /** Returns a hash of such a read that V8 keeps unboxed, or undefined if the request is too large. It makes no string, unlike an id. */
 export function hashRead(command: CommandName, args: readonly Buffer[]): number | undefined {
-  let [hash, sizeBytes] = [command.length, 0];
+  let hash = command.length;
+  let sizeBytes = 0;
   for (const arg of args) {
     sizeBytes += arg.length + 1;
     if (sizeBytes > MAX_KEPT_REQUEST_BYTES) return undefined;
@@ -73,9 +76,9 @@ export function describeRead(command: CommandName, args: readonly Buffer[]): Kee
     const [from, to] = [args[1]!, args[2]!];
     return { cells: [toPrefixCell(findRangePrefix({ from, to: to.length === 0 ? undefined : to }))] };
   }
-  const [name, key] = [args[0]?.toString('latin1') ?? '', args[1]];
-  if (name !== READ_INDEX)
-    return COLLECTION_READS.has(name) && key !== undefined ? { cells: [toKeyCell(key)] } : undefined;
+  if (args.length < 2) return undefined;
+  const name = COMMAND_NAME.decode(args[0]!);
+  if (name !== READ_INDEX) return COLLECTION_READS.has(name) ? { cells: [toKeyCell(args[1]!)] } : undefined;
   const index = parseIndexQuery(args.slice(1));
   if (index instanceof ErrorReply) return undefined;
   const entries = index.range === undefined ? toKeyCell(index.key) : toPrefixCell(index.key);

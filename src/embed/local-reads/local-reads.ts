@@ -10,6 +10,7 @@
  */
 
 import { encodeIndexPage } from '../../base/encoding/index-page.js';
+import { RepeatedName } from '../../base/encoding/repeated-name.js';
 import { getKeyMapping, type KeyMapping } from '../../base/key-mapping.js';
 import { type RevisionReader, toKeyCell } from '../../base/key-revisions.js';
 import { type Bytes, toBuffer } from '../../client/bucket/bucket.js';
@@ -108,7 +109,7 @@ interface Lookup extends Dependencies {
 /** The reply of `quoin.get`. Its expiry is by the wall clock. */
 type RecordReply = readonly [value: Buffer, version: number, expiresAtMs: number] | null;
 
-const ENCODED_COMMANDS = new Map<CommandName, Buffer>();
+const COMMAND_NAME = new RepeatedName();
 
 export class LocalReader {
   readonly #parts: LocalReaderParts;
@@ -208,13 +209,14 @@ export class LocalReader {
    * cell, or if the lease must be renewed. Requests that share a place here get in by chance.
    */
   #isFirstRequest(lease: Lease, hash: number, cell: number): boolean {
-    const [at, mark] = [hash % SEEN_REQUESTS, hash ^ this.#revisions.getRevision(cell)];
+    const at = hash % SEEN_REQUESTS;
+    const mark = hash ^ this.#revisions.getRevision(cell);
     const isRepeated = this.#seen[at] === mark;
     this.#seen[at] = mark;
     if (isRepeated || ++this.#firstRequests % FIRST_REQUESTS_PER_KEPT === 0) return false;
-    return (
-      lease.start.epoch === this.#revisions.epoch && this.#isInForce(lease, this.#parts.clock.monotonicMs())
-    );
+    // No reply depends on this, so a stepped wall clock is left to the next renewal.
+    const { epoch, monotonicMs } = lease.start;
+    return epoch === this.#revisions.epoch && this.#parts.clock.monotonicMs() - monotonicMs < LEASE_MS;
   }
 
   /** A reply that still holds takes the latest revision, so that its cells need no look until the next write. */
@@ -352,8 +354,7 @@ export class LocalReader {
     const { clock } = this.#parts;
     const [epoch, revision, monotonicMs] = [this.#revisions.epoch, this.#revisions.now, clock.monotonicMs()];
     const start = { epoch, revision, monotonicMs, wallLeadMs: clock.wallMs() - monotonicMs };
-    const encoded = ENCODED_COMMANDS.get(command) ?? Buffer.from(command);
-    ENCODED_COMMANDS.set(command, encoded);
+    const encoded = COMMAND_NAME.encode(command);
     return send(bucket, READ_TO_KEEP, [encoded, ...args], undefined, signal).then((response) => {
       const [reply, offer] = decodeLeasedReply(response);
       if (offer === undefined || this.#revisions.epoch !== epoch) return decode(reply);
