@@ -1,9 +1,11 @@
 /** Logins and rights over the Redis protocol. */
+
 import { afterAll, describe, expect, it } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
 import { ConnectionLimiter } from '../../../src/api/connection-limiter.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
+import { useLoopTime } from '../../support/fakes/loop-time.js';
 import { RespError, type RespSocket } from '../../support/resp-socket.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, useCheapHashes, userWith } from '../../support/users.js';
 import { openServer, until } from './test-server.js';
@@ -311,6 +313,8 @@ describe('connections', () => {
   });
 
   it('end when they are idle for longer than CONFIG SET timeout says', async () => {
+    // The busy client shares this process, so a stall would make it idle too.
+    useLoopTime();
     const { connect } = await openServer();
     const idle = await connect();
     const busy = await connect();
