@@ -406,19 +406,21 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     schema: StandardSchema<Input, Row>,
     options: TableOptions<Key, Unique, Ordered>,
   ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }, Name> {
-    const table = new BucketTable<
-      { input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered },
-      Name
-    >(this, name, schema, options);
+    const table = new BucketTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(
+      this,
+      name,
+      schema,
+      options,
+    );
     this.noteTable(table, options.version ?? DEFAULT_TABLE_VERSION);
     return table;
   }
 
-  snapshot<Member extends SnapshotTable>(
-    tables: readonly Member[],
+  snapshot<const Tables extends readonly SnapshotTable[]>(
+    tables: Tables,
     options?: CallOptions,
-  ): AsyncIterable<SnapshotRow<Member>> {
-    return readSnapshot(this, tables, options) as AsyncIterable<SnapshotRow<Member>>;
+  ): AsyncIterable<SnapshotRow<Tables[number]>> {
+    return readSnapshot(this, tables, options) as AsyncIterable<SnapshotRow<Tables[number]>>;
   }
 
   /** `Quoin` overrides this, to prepare all of its tables at once. */

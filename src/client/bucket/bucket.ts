@@ -256,10 +256,10 @@ export interface Bucket {
    * Yields all rows of some tables of this bucket as of one moment, while writes go on. If the node loses the snapshot, the loop
    * rejects with SNAPSHOT_ABORTED.
    */
-  snapshot<Member extends SnapshotTable>(
-    tables: readonly Member[],
+  snapshot<const Tables extends readonly SnapshotTable[]>(
+    tables: Tables,
     options?: CallOptions,
-  ): AsyncIterable<SnapshotRow<Member>>;
+  ): AsyncIterable<SnapshotRow<Tables[number]>>;
   /**
    * Keys as text, in no particular order. A key that is there throughout is seen at least once; one that comes or goes
    * meanwhile may or may not be. Bytes that are not valid UTF-8 become replacement characters: see `scanBytes`. In an

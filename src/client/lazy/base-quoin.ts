@@ -113,10 +113,10 @@ export abstract class BaseQuoin implements Store {
   }
 
   /** Yields all rows of some tables of the default bucket as of one moment, while writes go on. */
-  snapshot<Member extends SnapshotTable>(
-    tables: readonly Member[],
+  snapshot<const Tables extends readonly SnapshotTable[]>(
+    tables: Tables,
     options?: CallOptions,
-  ): AsyncIterable<SnapshotRow<Member>> {
+  ): AsyncIterable<SnapshotRow<Tables[number]>> {
     return this.#default.snapshot(tables, options);
   }
 

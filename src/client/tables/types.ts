@@ -282,12 +282,16 @@ export interface SnapshotTable {
 
 /** A row of one of these tables. A comparison of `table` with a name narrows `value`. */
 export type SnapshotRow<Member extends SnapshotTable> = Member extends unknown
-  ? { readonly table: Member['name']; readonly value: NonNullable<Awaited<ReturnType<Member['get']>>> }
+  ? {
+      readonly table: Member extends Table<infer _Shape, infer Name> ? Name : string;
+      readonly value: NonNullable<Awaited<ReturnType<Member['get']>>>;
+    }
   : never;
 
-export interface Table<Shape extends TableShape, Name extends string = string>
+/** Only `snapshot` reads the name in the type, so tables of one shape can stand in for each other. */
+export interface Table<Shape extends TableShape, _Name extends string = string>
   extends TransactionTable<Shape> {
-  readonly name: Name;
+  readonly name: string;
   /**
    * Sets the rows in the lines of `quoin table export`, after `upgrade` and with their expiries, and returns their number. It skips
    * expired rows, and commits batches. If it rejects a line, the error names it, and the lines before it are imported.

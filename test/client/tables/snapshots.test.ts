@@ -178,6 +178,17 @@ test('db.snapshot keeps large rows, and those that expire meanwhile', async () =
   expect(await collect(db.snapshot([]))).toEqual([]);
 });
 
+test('tables of one shape fit the same type, and a snapshot still has their names', async () => {
+  await using store = await createTestStore();
+  const { accounts } = declare(store.bucket());
+  const archive = store.bucket().table('archive', Account, { key: ['id'] });
+  const fill = (table: typeof accounts) => table.set({ id: 1, note: table.name });
+  await Promise.all([fill(accounts), fill(archive)]);
+  const names = (await collect(store.bucket().snapshot([accounts, archive]))).map(({ table }) => table);
+  expectTypeOf(names).toEqualTypeOf<('accounts' | 'archive')[]>();
+  expect(names).toEqual(['accounts', 'archive']);
+});
+
 test('a snapshot in a cluster lasts through writes, and is aborted when its leader is lost', async () => {
   await using cluster = await createTestCluster();
   const bucket = cluster.bucket();
