@@ -8,6 +8,7 @@
 import { QuoinError } from '../../base/errors.js';
 import { type JobRecord, WORKER_GROUP } from '../../base/job-record.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
+import { fetchKeyVersion } from '../transactions/source.js';
 import type { JobStore } from './job-store.js';
 import type { JobCounts, JobState } from './types.js';
 
@@ -34,11 +35,13 @@ export function readGroup<Result>(reading: Promise<Result>, empty: Result): Prom
 }
 
 /** A user whose rules list single commands may lack EXISTS, and still read the lane. */
-function mayExist(lane: JobStore): Promise<boolean> {
-  return lane.exists().catch((error: unknown) => {
+async function mayExist(lane: JobStore): Promise<boolean> {
+  try {
+    return (await fetchKeyVersion(lane.bucket, Buffer.from(lane.toKey('ready')), lane.signal)) !== 'absent';
+  } catch (error) {
     if (hasErrorCode(error, 'NOT_PERMITTED')) return true;
     throw error;
-  });
+  }
 }
 
 /** Returns the plain lane, and after it the ordered one if that exists. */

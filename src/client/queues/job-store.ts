@@ -35,7 +35,6 @@ import {
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
-import { fetchKeyVersion } from '../transactions/source.js';
 import { type StructureBucket, transactOnBuffer } from '../transactions/structures.js';
 import type { Transaction } from '../transactions/types.js';
 import { JobOrder } from './job-order.js';
@@ -134,9 +133,19 @@ export class JobStore {
     return toQueueKey(this.name, part === 'wake' || part === 'lease' ? 'plain' : this.lane, part);
   }
 
-  /** Returns whether the lane has ever had a ready job or a worker. Its stream stays when it is empty. */
+  /**
+   * Returns whether the lane has ever had a ready job or a worker. Its stream stays when it is empty. Each worker has the right to
+   * GET, but may lack that to EXISTS.
+   */
   async exists(): Promise<boolean> {
-    return (await fetchKeyVersion(this.bucket, Buffer.from(this.toKey('ready')), this.signal)) !== 'absent';
+    try {
+      return (
+        (await this.bucket.transport.call('getEntry', this.toKey('ready'), {}, this.signal)) !== undefined
+      );
+    } catch (error) {
+      if (hasErrorCode(error, 'WRONG_TYPE')) return true;
+      throw error;
+    }
   }
 
   /** Returns the lease that the queue's workers have recorded. */

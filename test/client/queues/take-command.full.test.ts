@@ -136,6 +136,16 @@ describe('ACL rules', () => {
     expect([commands.some(({ name }) => name === 'quoin.take-jobs'), errors]).toEqual([usesCommand, []]);
   });
 
+  test('a plain worker whose user lacks EXISTS runs ordered jobs', async () => {
+    const { bucket } = await openQueue('the Redis protocol', '+@all ~? ~queue:q:* -exists');
+    const Event = z.object({ user: z.int() });
+    await bucket.queue('q', Event, { orderedBy: 'user' }).add({ user: 7 });
+    const users: number[] = [];
+    await using worker = bucket.queue('q', Event).work(({ value }) => users.push(value.user));
+    await worker.idle();
+    expect(users).toEqual([7]);
+  });
+
   test('counts need only the commands that count', async () => {
     const { bucket } = await openQueue('the Redis protocol', '+@all ~? ~queue:q:* -exists');
     expect(await bucket.queue('q', z.string()).counts()).toEqual(EMPTY);
