@@ -40,6 +40,7 @@ const LIST_OPTIONS = new KnownOptions<JobListOptions & Record<'token', unknown>>
 const WORK_OPTIONS = new KnownOptions<WorkOptions>('work', { concurrency: true, onError: true });
 const STOP_OPTIONS = new KnownOptions<{ waitMs: number }>('stop', { waitMs: true });
 export const LIVE_JOB_STATES = ['running', 'ready', 'delayed', 'blocked'] as const;
+export const DEFAULT_JOB_LEASE_MS = 30_000;
 const HOUR_MS = 3_600_000;
 const MAX_DELAY_MS = 1e15;
 /** Node.js fires longer timers at once. */
@@ -69,7 +70,7 @@ export function parseJobPolicy(options: AnyQueueOptions | undefined): JobPolicy 
     timeoutMs: timeoutMs === undefined ? undefined : checkWhole('timeoutMs', timeoutMs, 1, LONGEST_TIMER_MS),
     attempts: checkWhole('attempts', options?.attempts ?? 5, 1, Number.MAX_SAFE_INTEGER),
     backoffMs: checkWhole('backoffMs', options?.backoffMs ?? 1000, 0, MAX_DELAY_MS),
-    leaseMs: checkWhole('leaseMs', options?.leaseMs ?? 30_000, 1000, MAX_JOB_LEASE_MS),
+    leaseMs: checkWhole('leaseMs', options?.leaseMs ?? DEFAULT_JOB_LEASE_MS, 1000, MAX_JOB_LEASE_MS),
   };
 }
 

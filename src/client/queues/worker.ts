@@ -21,7 +21,7 @@ import { onAbort, sleepOn, unlessAborted } from '../signals.js';
 import type { ApplicationClock, StartTimer } from '../timers.js';
 import { JobExecution, type JobHandling } from './execution.js';
 import type { JobDelivery, JobStore } from './job-store.js';
-import { parseStopWait } from './options.js';
+import { DEFAULT_JOB_LEASE_MS, parseStopWait } from './options.js';
 import { SuspectRounds, type TakePlan } from './suspect-rounds.js';
 import type { QueueWorker } from './types.js';
 import { type WorkerLane, WorkerLanes } from './worker-lanes.js';
@@ -310,7 +310,8 @@ export class JobWorker<Value> implements QueueWorker {
     let renewedAtMs = this.#clock.monotonicMs();
     startRenewals({
       clock: this.#clock,
-      leaseMs,
+      // A rival claims by its own lease, which is still the shorter one during a deploy that raises it.
+      leaseMs: Math.min(leaseMs, DEFAULT_JOB_LEASE_MS),
       sinceMs: renewedAtMs,
       signal,
       renew: async () => {

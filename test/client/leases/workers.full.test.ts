@@ -113,6 +113,16 @@ describe('a worker', () => {
     expect(started[0]!.atMs).toBeGreaterThanOrEqual(1000);
   });
 
+  test('with a long lease keeps its job beside a worker that still has the default', async () => {
+    const { other, started, work } = await openQueue(1, { leaseMs: 600_000 });
+    work(hang);
+    await settle();
+    const rival = new JobDeliveries(new JobStore(other, 'q', parseJobPolicy({})), undefined);
+    await pass(35_000);
+    const claimed = await rival.fetch(1, { mustClaim: true, isNewFirst: false });
+    expect([started.length, claimed]).toEqual([1, []]);
+  });
+
   test('notices within a lease that the clock was set past the time of a delayed job', async () => {
     const { queue, started, work } = await openQueue(0);
     await queue.add(0, { delayMs: 3_600_000 });
