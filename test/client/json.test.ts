@@ -1,5 +1,6 @@
 /** What a JSON handle accepts, it reads back. */
 import { randomUUID } from 'node:crypto';
+import { inspect } from 'node:util';
 import { deserialize, serialize } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { beforeAll, beforeEach, describe, expect, test } from 'vitest';
@@ -203,6 +204,12 @@ describe('a stored value that fails its schema', () => {
       await data.list('list').push(n);
       await data.stream('stream').add({ n }, { id: `${index + 1}` });
     }
+  });
+
+  test('stays out of a logged error, unless that has its only copy', async () => {
+    const list = data.list('list').json(Count);
+    expect(await list.at(0).catch(inspect)).not.toContain(OLD);
+    expect(await list.shift().catch(inspect)).toContain(OLD);
   });
 
   test('is attached to the non-definite error of a pop, even if the schema throws', async () => {

@@ -4,7 +4,10 @@ import { QuoinError } from '../../base/errors.js';
 /** A WRONG_TYPE for a stored value that is not JSON or misses its schema. See docs/develop/json.md. */
 export class InvalidValueError extends QuoinError {
   declare readonly key: string;
-  /** The stored text. Bytes that are not valid UTF-8 become replacement characters: see `rawBytes`. */
+  /**
+   * The stored text. It is enumerable, and so logged, only if the read has removed the value. Bytes that are not valid UTF-8 become
+   * replacement characters: see `rawBytes`.
+   */
   declare readonly raw: string;
   declare readonly rawBytes: Buffer;
   /** The field of a hash or of a stream's entry. */

@@ -350,9 +350,12 @@ export class JsonFormat<Input, Output> {
       remedy: READ_REMEDIES[effect ?? 'none'],
       hasTakenEffect: effect !== undefined,
     });
-    // The bytes are not enumerable, so that a logger prints the value only once.
-    Object.defineProperty(error, 'rawBytes', { value: Buffer.from(rawBytes) });
-    return Object.assign(error, { raw: rawBytes.toString('utf8') }, location);
+    // A value may be confidential, so a logger prints it only if the store no longer has it, and then only once.
+    Object.defineProperties(error, {
+      raw: { value: rawBytes.toString('utf8'), enumerable: effect === 'removed' },
+      rawBytes: { value: Buffer.from(rawBytes) },
+    });
+    return Object.assign(error, location);
   }
 
   #stringify(value: unknown): string {
