@@ -20,11 +20,12 @@ const toPath = (path: string): string => fileURLToPath(new URL(`../../${path}`, 
 /** The test passes a path of its own. */
 const PAGE = process.argv[2] ?? toPath('docs/reference/api.md');
 const ENTRIES = ['src/index.ts', 'src/client/index.ts', 'src/testing/index.ts'];
+const MAIN_ENTRY = 'quoin';
 
 const INTRODUCTION = `# TypeScript API
 
-Every export of [\`quoin\`](#quoin), [\`quoin/client\`](#quoinclient) and [\`quoin/testing\`](#quointesting).
-Begin with [\`Quoin\`](../develop/open.md), [\`Store\`](#store) and [\`Bucket\`](#bucket). \`quoin/client\` also exports the errors and the types of buckets.
+Every export of [\`quoin\`](#exports-of-quoin), [\`quoin/client\`](#exports-of-quoinclient) and [\`quoin/testing\`](#exports-of-quointesting).
+Begin with [\`Quoin\`](#quoin), [\`Store\`](#store) and [\`Bucket\`](#bucket). \`quoin/client\` also exports the errors and the types of buckets.
 [Configuration](configuration.md#keys) explains the options of nodes and buckets, and [errors](errors.md) the codes.
 This page is generated from the source with TypeDoc, by \`npm run docs:api\`.`;
 
@@ -73,35 +74,73 @@ function listRows(member: DeclarationReflection): string[][] {
 
 const findExport = (type: SomeType) => (type.type === 'reference' ? type.reflection : undefined);
 
+/** Returns the export whose members an extended type passes on, also through `Pick` or `Omit`. */
+function findBase(type: SomeType): DeclarationReflection | undefined {
+  const isSelection = type.type === 'reference' && ['Pick', 'Omit'].includes(type.name);
+  const base = findExport((isSelection && type.typeArguments?.[0]) || type);
+  return base?.isDeclaration() ? base : undefined;
+}
+
+/** Returns the export of `quoin` that has the same name as one of another entry. */
+function findNamesake({ name, parent, project }: DeclarationReflection): DeclarationReflection | undefined {
+  const main = project.children?.find((entry) => entry.name === MAIN_ENTRY);
+  return parent === main ? undefined : main?.children?.find((one) => one.name === name && !one.isReference());
+}
+
+/** Returns the heading of an export, which must be unique because links lead to it. */
+function formatHeading(declaration: DeclarationReflection): string {
+  const { name, parent } = declaration;
+  return findNamesake(declaration) === undefined ? name : `${name} of ${parent?.name}`;
+}
+
+function linkToExport(declaration: DeclarationReflection, text = declaration.name): string {
+  return linkToHeading(formatHeading(declaration), `\`${text}\``);
+}
+
+const hasMember = ({ children = [] }: DeclarationReflection, name: string): boolean =>
+  children.some((one) => one.name === name);
+
+/** Returns the members to list. An inherited one is listed only if its type has no section to link to. */
+function listMembers({ children = [], extendedTypes = [] }: DeclarationReflection): DeclarationReflection[] {
+  const bases = extendedTypes.flatMap((type) => findBase(type) ?? []);
+  return children.filter(
+    (member) =>
+      !member.kindOf(ReflectionKind.Constructor) &&
+      !(member.flags.isInherited && bases.some((base) => hasMember(base, member.name))),
+  );
+}
+
+/** Returns the table of members, or a link if the export of the same name in `quoin` lists them all. */
+function renderMembers(declaration: DeclarationReflection): string {
+  const rows = listMembers(declaration).flatMap(listRows);
+  if (rows.length === 0) return '';
+  const namesake = findNamesake(declaration);
+  const others = namesake === undefined ? [] : listMembers(namesake);
+  const listed = new Set(others.flatMap(listRows).map(String));
+  if (namesake === undefined || !rows.every((row) => listed.has(String(row))))
+    return formatMarkdownTable(['member', 'description'], rows);
+  const missing = others.filter(({ name }) => !hasMember(declaration, name)).map(({ name }) => `\`${name}\``);
+  const exception = missing.length === 0 ? '' : `, except ${missing.join(', ')}`;
+  return `It has the members of ${linkToExport(namesake)}${exception}.`;
+}
+
 function renderExport(declaration: DeclarationReflection): string[] {
-  const { name, comment, type, typeParameters, children = [], extendedTypes = [] } = declaration;
+  const { name, comment, type, typeParameters, extendedTypes = [] } = declaration;
   if (declaration.kindOf(ReflectionKind.Function)) return listRows(declaration).flat();
   const description = wrapText(formatComment(comment));
   if (declaration.kindOf(ReflectionKind.Variable)) return [description];
   const title = `${name}${formatTypeParameters(typeParameters)}`;
   if (type !== undefined) return [`\`type ${title} = ${formatType(type)}\``, description];
 
-  // Inherited members are listed only if their type has no section to link to.
-  const bases = extendedTypes
-    .flatMap((base) => findExport(base) ?? [])
-    .filter((base) => base.isDeclaration());
-  const members = children.filter(
-    (member) =>
-      !member.kindOf(ReflectionKind.Constructor) &&
-      !(
-        member.flags.isInherited &&
-        bases.some((base) => base.children?.some((one) => one.name === member.name))
-      ),
-  );
-  const links = extendedTypes.map((base) => {
-    const [text, target] = [`\`${formatType(base)}\``, findExport(base)];
-    return target === undefined ? text : linkToHeading(target.name, text);
+  const links = extendedTypes.map((extended) => {
+    const base = findBase(extended);
+    return base === undefined ? `\`${formatType(extended)}\`` : linkToExport(base, formatType(extended));
   });
   const heritage = links.length === 0 ? '' : ` extends ${links.join(', ')}`;
   return [
     heritage === '' && title === name ? '' : `\`${title}\`${heritage}`,
     description,
-    members.length === 0 ? '' : formatMarkdownTable(['member', 'description'], members.flatMap(listRows)),
+    renderMembers(declaration),
   ];
 }
 
@@ -110,7 +149,10 @@ function renderEntry({ name, children = [] }: DeclarationReflection): string[] {
   const exports = children
     .filter((one) => !one.isReference())
     .sort((one, other) => rank(one) - rank(other) || one.name.localeCompare(other.name, 'en'));
-  return [`## ${name}`, ...exports.flatMap((one) => [`### ${one.name}`, ...renderExport(one)])];
+  return [
+    `## Exports of ${name}`,
+    ...exports.flatMap((one) => [`### ${formatHeading(one)}`, ...renderExport(one)]),
+  ];
 }
 
 async function renderApi(): Promise<string> {
@@ -128,7 +170,10 @@ async function renderApi(): Promise<string> {
   });
   const entries = (await application.convert())?.children;
   if (entries === undefined) throw new Error('TypeDoc could not read the sources');
-  return `${[INTRODUCTION, ...entries.flatMap(renderEntry)].filter((text) => text !== '').join('\n\n')}\n`;
+  const sections = entries
+    .toSorted((one, other) => one.name.localeCompare(other.name, 'en'))
+    .flatMap(renderEntry);
+  return `${[INTRODUCTION, ...sections].filter((text) => text !== '').join('\n\n')}\n`;
 }
 
 writeFileSync(PAGE, await renderApi());

@@ -17,12 +17,23 @@ export const COMMAND_LINE_PAGE = fileURLToPath(
 /** The options that all client commands share. The page lists them once, as `quoin get` describes them. */
 const CONNECTION_OPTION = /^--(url|user|ca|cert|key|timeout) /;
 
+/** An option that this many commands describe in the same words is listed once too. */
+const MIN_COMMON_USES = 5;
+
 const help = new Help();
 
 interface OptionRow {
   readonly term: string;
   readonly meaning: string;
 }
+
+/** The options that the page lists once, before the commands. */
+interface SharedOptions {
+  readonly connection: readonly OptionRow[];
+  readonly common: readonly OptionRow[];
+}
+
+const formatCode = (text: string): string => `\`\`\`\n${text}\n\`\`\``;
 
 /** Builds the whole program. Its environment is empty, so that the page is the same on every machine. */
 function loadProgram(): Promise<Command> {
@@ -71,9 +82,8 @@ function formatOptions(rows: readonly OptionRow[]): string {
   return formatMarkdownTable(['argument or option', 'meaning'], cells);
 }
 
-/** Returns the usage line. A command that parses its own options, such as `sim`, describes them only in its help, which is returned whole. */
-function formatUsage(command: Command): string {
-  if (command.createHelp().visibleOptions(command).length > 0) return help.commandUsage(command);
+/** Returns the help of a command that parses its own options, such as `sim`, and so describes them only there. */
+function captureHelp(command: Command): string {
   let text = '';
   command.configureOutput({
     writeOut: (part) => {
@@ -90,27 +100,49 @@ function includesOption(rows: readonly OptionRow[], { term, meaning }: OptionRow
   return rows.some((row) => row.term === term && row.meaning === meaning);
 }
 
-/** Returns the paragraphs of a command, followed by those of its subcommands. Shared options are replaced by a link. */
-function renderCommand(command: Command, shared: readonly OptionRow[]): readonly string[] {
+function listCommands(command: Command): readonly Command[] {
+  return [command, ...listSubcommands(command).flatMap(listCommands)];
+}
+
+/** Returns the options that many commands have, each with its most frequent description. */
+function findCommonOptions(commands: readonly Command[]): readonly OptionRow[] {
+  const rows = commands
+    .flatMap(listOptions)
+    .filter(({ term }) => term.startsWith('--') && !CONNECTION_OPTION.test(term));
+  return [...Map.groupBy(rows, ({ term }) => term).values()].flatMap((uses) => {
+    const variants = [...Map.groupBy(uses, ({ meaning }) => meaning).values()];
+    const [frequent = []] = variants.toSorted((one, other) => other.length - one.length);
+    return frequent.length < MIN_COMMON_USES ? [] : frequent.slice(0, 1);
+  });
+}
+
+/** Returns the paragraphs of a command. Its usage line names the shared options, and its table has the others. */
+function renderCommand(command: Command, { connection, common }: SharedOptions): readonly string[] {
   const description = command.description();
   const sentence = escapeText(description.charAt(0).toUpperCase() + description.slice(1));
+  const opening = [`### ${formatFullName(command)}`, `${wrapText(sentence)}.`];
+  if (command.createHelp().visibleOptions(command).length === 0)
+    return [...opening, formatCode(captureHelp(command))];
   const all = listOptions(command);
-  const hasShared = shared.every((row) => includesOption(all, row));
-  const own = hasShared ? all.filter((row) => !includesOption(shared, row)) : all;
-  const link = hasShared ? `\nIt takes the ${linkToHeading('connection options')}.` : '';
-  return [
-    `### ${formatFullName(command)}`,
-    `${wrapText(sentence)}.${link}`,
-    `\`\`\`\n${formatUsage(command)}\n\`\`\``,
-    ...(own.length === 0 ? [] : [formatOptions(own)]),
-    ...listSubcommands(command).flatMap((subcommand) => renderCommand(subcommand, shared)),
+  if (all.length === 0 && listSubcommands(command).length > 0) return opening;
+
+  const connects = connection.every((row) => includesOption(all, row));
+  const named = common.filter((row) => includesOption(all, row));
+  const own = all.filter((row) => !includesOption(connects ? [...connection, ...named] : named, row));
+  const options = [
+    ...(connects ? ['connection'] : []),
+    ...named.map(({ term }) => term),
+    ...(own.some(({ term }) => term.startsWith('-')) ? ['options'] : []),
   ];
+  const usage = help.commandUsage(command).replace(' [options]', options.map((one) => ` [${one}]`).join(''));
+  return [...opening, formatCode(usage), ...(own.length === 0 ? [] : [formatOptions(own)])];
 }
 
 /** Returns the page that the definitions describe. */
 export async function renderCommandLine(): Promise<string> {
   const commands = listSubcommands(await loadProgram());
-  const shared = commands
+  const common = findCommonOptions(commands.flatMap(listCommands));
+  const connection = commands
     .filter((command) => command.name() === 'get')
     .flatMap(listOptions)
     .filter(({ term }) => CONNECTION_OPTION.test(term));
@@ -124,7 +156,7 @@ export async function renderCommandLine(): Promise<string> {
   ]);
   const details = sections.flatMap(({ heading, members }) => [
     `## ${heading}`,
-    ...members.flatMap((command) => renderCommand(command, shared)),
+    ...members.flatMap(listCommands).flatMap((command) => renderCommand(command, { connection, common })),
   ]);
   return `# The command line
 
@@ -134,11 +166,15 @@ This page is generated from the definitions in \`src/cli/commands\` by \`npm run
 
 ${formatMarkdownTable(['subject', 'commands'], overview)}
 
-## Connection options
+## Shared options
 
-Commands that connect to a cluster share these options.
+A command whose usage line has \`[connection]\` takes these options:
 
-${formatOptions(shared)}
+${formatOptions(connection)}
+
+A usage line also names those of the following options that its command takes:
+
+${formatOptions(common)}
 
 ${details.join('\n\n')}
 `;

@@ -4,8 +4,8 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { ERRORS } from '../../src/base/errors.js';
-import { formatMarkdownTable } from './markdown.js';
+import { ERRORS, LOST_DATA_REMEDY } from '../../src/base/errors.js';
+import { formatMarkdownTable, linkToHeading, wrapText } from './markdown.js';
 
 const DOCUMENT_PATH = fileURLToPath(new URL('../../docs/reference/errors.md', import.meta.url));
 
@@ -19,7 +19,7 @@ export function renderErrorDocument(): string {
     String(error.http),
     yesNo(error.definite),
     yesNo(error.retriable),
-    error.remedy,
+    error.remedy.replace(LOST_DATA_REMEDY, `Otherwise see ${linkToHeading('the last resort')}.`),
   ]);
   return `# Errors
 
@@ -33,6 +33,11 @@ line prints it on stderr. A Redis client gets the error prefix and the message, 
 Codes are never renamed or reused. This page is generated from \`src/base/errors.ts\` by \`npm run docs:errors\`.
 
 ${formatMarkdownTable(['code', 'Redis error prefix', 'HTTP status', 'definite', 'retriable', 'what to do next'], rows)}
+
+## The last resort
+
+Several errors say that a node has lost data, and ask you to put it back.
+${wrapText(LOST_DATA_REMEDY)}
 `;
 }
 

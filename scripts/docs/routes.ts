@@ -1,5 +1,5 @@
 /**
- * Writes the table of all routes into `docs/reference/http.md` from the routes themselves (`npm run docs:routes`). A test keeps the two equal,
+ * Writes the table of all routes, by their rights, into `docs/reference/http.md` from the routes themselves (`npm run docs:routes`). A test keeps the two equal,
  * so a route cannot be added without it.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../src/api/auth/requiremen
 import { ROUTES } from '../../src/api/http/routes/index.js';
 
 const DOCUMENT_PATH = fileURLToPath(new URL('../../docs/reference/http.md', import.meta.url));
-const HEADER = '| request | does | right |\n|---|---|---|\n';
+const HEADER = '| right | routes |\n|---|---|\n';
 
 const RIGHTS: Readonly<Record<string, string>> = {
   [ANYBODY]: 'none, and no login',
@@ -16,14 +16,15 @@ const RIGHTS: Readonly<Record<string, string>> = {
   [EACH_OPERATION]: 'that of each operation',
 };
 
-function rowOf({ method, path, summary, needs }: (typeof ROUTES)[string]): string {
-  const target = path.replace(/:(\w+)/g, '{$1}');
-  return `| \`${method} ${target}\` | ${summary} | ${RIGHTS[needs] ?? `\`${needs.replace('|', '\\|')}\``} |\n`;
+function formatRow(right: string, routes: readonly (typeof ROUTES)[string][]): string {
+  const requests = routes.map(({ method, path }) => `\`${method} ${path.replace(/:(\w+)/g, '{$1}')}\``);
+  return `| ${RIGHTS[right] ?? `\`${right.replace('|', '\\|')}\``} | ${requests.join(', ')} |\n`;
 }
 
 /** The table as it must be. */
 export function renderRouteTable(): string {
-  return HEADER + Object.values(ROUTES).map(rowOf).join('');
+  const byRight = Map.groupBy(Object.values(ROUTES), ({ needs }) => needs);
+  return HEADER + [...byRight].map(([right, routes]) => formatRow(right, routes)).join('');
 }
 
 /** The page in three parts: what is before the table, the table, and what follows it. */

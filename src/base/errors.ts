@@ -26,6 +26,7 @@ interface ErrorDefinition {
 export const LOST_DATA_REMEDY =
   'When that cannot be done, move the whole data directory aside and start the node with an empty one: the other nodes refill it, or it waits and says why. Keep the old directory, which may be the last copy of some keys: `quoin recover` reads it (docs/operate/backups.md).';
 
+/** Every error code, with the columns of docs/reference/errors.md. */
 export const ERRORS = {
   // Requests
   WRONG_ARGUMENTS: {

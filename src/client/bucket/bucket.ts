@@ -53,7 +53,7 @@ export interface ReadOptions extends CallOptions {
   readonly r?: number;
   /**
    * Linearizable buckets only: lets any replica respond that has every write acknowledged up to this many milliseconds ago. Such
-   * reads are spread over the nodes. Default: read the newest value. Embedded nodes reject this option.
+   * reads are spread over the nodes. Default: read the newest value.
    */
   readonly maxStalenessMs?: number;
 }

@@ -145,6 +145,7 @@ export abstract class BaseQuoin implements Store {
   prepare(options: CallOptions & { readonly dryRun: true }): Promise<Record<string, MigrationPreview>>;
   /** Migrates all declared tables, one after the other. Rejects if no table is declared. A new table needs no such call. */
   prepare(options?: CallOptions & { readonly dryRun?: false }): Promise<void>;
+  /** Does one or the other, as `dryRun` says. */
   prepare(options?: PrepareOptions): Promise<Record<string, MigrationPreview> | undefined>;
   prepare(options?: PrepareOptions): Promise<unknown> {
     return this.#tables.prepare(options);

@@ -288,7 +288,10 @@ export type SnapshotRow<Member extends SnapshotTable> = Member extends unknown
     }
   : never;
 
-/** Only `snapshot` reads the name in the type, so tables of one shape can stand in for each other. */
+/**
+ * A table, with the methods that it has only outside a transaction. Only `snapshot` reads the name in the type, so tables of one shape
+ * can stand in for each other.
+ */
 export interface Table<Shape extends TableShape, _Name extends string = string>
   extends TransactionTable<Shape> {
   readonly name: string;
