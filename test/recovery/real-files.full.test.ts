@@ -193,6 +193,18 @@ test('a data file without any meta page counts as damaged, and is kept', async (
   expect(readFileSync(`${path}.damaged`).equals(bytes)).toBe(true);
 });
 
+test('a data file in the format of LMDB 0.9 is refused, and stays in its place', async () => {
+  await start();
+  await stop();
+  const path = toPath('store/data.mdb');
+  const foreign = Buffer.alloc(4 * 4096);
+  for (const page of [0, 1, 2, 3]) foreign.writeUInt32LE(page, page * 4096);
+  for (const page of [0, 1]) foreign.writeUInt32LE(0xbeefc0de, page * 4096 + 16);
+  writeFileSync(path, foreign);
+  await expect(start()).rejects.toMatchObject({ code: 'FOREIGN_DIRECTORY' });
+  expect(readFileSync(path).equals(foreign)).toBe(true);
+});
+
 const MARK = 'to-be-damaged';
 const LONG = 'n'.repeat(3000);
 

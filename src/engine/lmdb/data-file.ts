@@ -15,6 +15,8 @@ import type { DataFile, ReadableFile } from './pages.js';
 const MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
 const MAGIC_AT = 24;
+/** Where most other programs have the magic: LMDB 0.9 has a shorter page header. */
+const OTHER_MAGIC_AT = 16;
 const VERSION_AT = 28;
 const PAGE_SIZE_AT = 48;
 const LAST_PAGE_AT = 144;
@@ -50,7 +52,7 @@ function isMetaPage(bytes: Buffer): boolean {
 /** Tells damage from another program's file, by the pages after an invalid first one. */
 function explainFirstPage(file: ReadableFile, first: Buffer): QuoinError {
   const { path } = file;
-  const hasMagic = first.readUInt32LE(MAGIC_AT) === MAGIC;
+  const hasMagic = [MAGIC_AT, OTHER_MAGIC_AT].some((at) => first.readUInt32LE(at) === MAGIC);
   const isDamaged = hasMagic
     ? PAGE_SIZES.some((pageBytes) => isMetaPage(file.readAt(pageBytes, META_BYTES)))
     : first.every((byte) => byte === 0) || hasLaterPages(file);
