@@ -265,6 +265,8 @@ export interface AccessTracker {
   memoryBytes(): number;
   /** The part of `memoryBytes` that is free for new records. */
   freeBytes(): number;
+  /** The part of `memoryBytes` that holds no records. Some 350 KiB of it remain when spread keys have been removed. */
+  overheadBytes(): number;
   /**
    * Whether the engine is almost out of capacity for records, regardless of `maxMemory`. Writes must then be rejected before they
    * are logged.

@@ -55,6 +55,18 @@ describe('the enforcer of maxMemory', () => {
     });
   }
 
+  test.each([16, 64, 256, 384])('keeps the newest keys when the counters of slots exceed %i KiB', (kib) => {
+    const bound = kib * 1024;
+    const { engine, keeper } = keeperOf({ maxMemoryBytes: bound, eviction: 'lru' });
+    for (let i = 1; i <= 5000; i++) {
+      expect(keeper.evict(keeper.access.recordBytes(200), 10_000, () => {})).toBe(true);
+      put(engine, `k${i}`, Buffer.alloc(195), i);
+      keeper.compact(256);
+    }
+    expect(engine.dataBytes()).toBeGreaterThan(bound / 8);
+    expect(engine.dataBytes()).toBeLessThan(bound);
+  });
+
   test('names what it removes, the longest unused first', () => {
     const { engine, keeper } = keeperOf({ maxMemoryBytes: MIB });
     for (let i = 0; i < 2000; i++) put(engine, `k${i}`, Buffer.alloc(1000), i + 1);

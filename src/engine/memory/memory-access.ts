@@ -150,6 +150,10 @@ export class MemoryAccess implements AccessTracker {
     return this.#table.freeBytes;
   }
 
+  overheadBytes(): number {
+    return this.#engine.memoryBytes() - this.#table.slabBytes;
+  }
+
   get isFull(): boolean {
     return this.#table.isFull;
   }

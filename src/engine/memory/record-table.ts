@@ -51,6 +51,11 @@ export class RecordTable {
     return this.#records.memoryBytes + this.#index.memoryBytes + (this.order?.memoryBytes ?? 0);
   }
 
+  /** The part of the memory that is allocated for records. */
+  get slabBytes(): number {
+    return this.#records.memoryBytes;
+  }
+
   /** The part of the memory that is free for new records. */
   get freeBytes(): number {
     return this.#records.freeBytes;
