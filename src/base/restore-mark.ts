@@ -52,9 +52,15 @@ export function formatUnfinishedRestore(bucket: string): string {
   return `a restore into bucket '${bucket}' has not finished`;
 }
 
-/** Returns the message of the error RESTORING, and the warning in the status of a node. */
-export function describeRestoring(bucket: string): string {
-  return `${formatUnfinishedRestore(bucket)}; if it was interrupted, run the same 'quoin restore' again without --replace or --overwrite, which keeps later writes, or give it up with '${formatAbandonCommand([bucket])} --keep', which leaves the bucket as it is`;
+/**
+ * Returns the message of the error RESTORING, and the warning in the status of a node. `hasRuns` is false below level 6 and in an
+ * eventual bucket, where a resume writes unconditionally.
+ */
+export function describeRestoring(bucket: string, hasRuns: boolean): string {
+  const again = hasRuns
+    ? 'without --replace or --overwrite, which keeps later writes'
+    : 'with --overwrite, which undoes later writes to the keys of the backup';
+  return `${formatUnfinishedRestore(bucket)}; if it was interrupted, run the same 'quoin restore' again ${again}, or give it up with '${formatAbandonCommand([bucket])} --keep', which leaves the bucket as it is`;
 }
 
 /** Below level 6, a leader rejects a worker's command with exactly this text, by which the client's node recognizes it. */

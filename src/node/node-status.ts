@@ -1,9 +1,10 @@
 /** Reads the state of a node and of its cluster from the node's parts. */
 
 import type { KnownUsers } from '../access/user.js';
-import { RESTORE_MARK_KEY } from '../base/restore-mark.js';
+import { describeRestoring, RESTORE_MARK_KEY, RESTORE_RUNS_LEVEL } from '../base/restore-mark.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
+import { getReplication } from '../keyspace/replication-kinds/index.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
 import { hasUnfinishedRestore } from '../replication/log/replica/writes/restore-fence.js';
@@ -114,7 +115,7 @@ export class StatusService implements StatusApi {
     return this.#parts.setAside.list();
   }
 
-  listUnfinishedRestores(): string[] {
+  describeUnfinishedRestores(): string[] {
     const { known, logs, eventual } = this.#parts;
     if (this.#lifecycle.phase !== 'serving') return [];
     // A follower may still have the mark of a restore that has just ended.
@@ -124,7 +125,12 @@ export class StatusService implements StatusApi {
           logs.ledFor(replication).some(({ machine }) => hasUnfinishedRestore(machine, id)) ||
           eventual.holdsKey(id, Buffer.from(RESTORE_MARK_KEY)),
       )
-      .map(({ name }) => name);
+      .map((bucket) =>
+        describeRestoring(
+          bucket.name,
+          this.level.inUse >= RESTORE_RUNS_LEVEL && getReplication(bucket).linearizable,
+        ),
+      );
   }
 
   measureQueues(): QueueReport {

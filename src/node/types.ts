@@ -308,8 +308,8 @@ export interface StatusApi {
   disk(): DiskStatus;
   /** Returns the paths of the backup files with keys that this node has given up, although they may be the last copy. */
   listSetAsideFiles(): string[];
-  /** Returns the names of the buckets with an unfinished restore, whose mark this node has as a leader or an eventual replica. */
-  listUnfinishedRestores(): string[];
+  /** Returns a warning for each bucket with an unfinished restore, whose mark this node has as a leader or an eventual replica. */
+  describeUnfinishedRestores(): string[];
   /** Returns the node's position on a ring without a master, or undefined if there is no ring or the node does not serve yet. */
   ringPosition(): RingPosition | undefined;
   groupStatus(): GroupStatus[];

@@ -47,7 +47,7 @@ class RestoreCompletion implements Completion {
 
   #reject(): void {
     const { bucket, completion } = this.#request;
-    completion.complete(ErrorReply.of('RESTORING', describeRestoring(bucket.name)));
+    completion.complete(ErrorReply.of('RESTORING', describeRestoring(bucket.name, false)));
   }
 
   #readFence(consistency: ReadConsistency, onFound: () => void, onMissing: () => void): void {

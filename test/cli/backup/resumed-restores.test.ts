@@ -215,6 +215,19 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     expect(readEverything(target)).toEqual(readEverything(source));
   });
 
+  test.each([
+    ['shards acknowledge before a replica has the write', 0, ['n3', 'n4']],
+    ['a shard has one node', 1, ['n3']],
+  ])('if %s, a resume writes the keys that another shard may have lost', async (_name, acks, members) => {
+    cluster.map.groups.push({ id: 2, members });
+    const bucket = cluster.buckets.get('target')!;
+    cluster.buckets.set('target', { ...bucket, primary: { acks: acks === 0 ? 0 : 1 } });
+    const [string] = (await interruptLongRestore()) as [string];
+    target('del', string);
+    await restore();
+    expect(target('exists', string)).toBe(keys === 'spread' ? 1 : 0);
+  });
+
   test('a resume with --overwrite brings back deleted keys', async () => {
     expect(target('del', ...(await interruptLongRestore()))).toBe(3);
     await restore({ overwrites: true });
@@ -288,8 +301,9 @@ test('a restore into a bucket that evicts goes on without a key for which there 
   await expect(restore({ overwrites: true })).rejects.toMatchObject({ code: 'OUT_OF_MEMORY' });
 });
 
-test('the advice for a forgotten restore leaves out the options that undo later writes', () => {
-  expect(describeRestoring('target')).toContain('again without --replace or --overwrite');
+test('the advice for a forgotten restore names --overwrite only where a resume needs it', () => {
+  expect(describeRestoring('target', true)).toContain('again without --replace or --overwrite');
+  expect(describeRestoring('target', false)).toContain('again with --overwrite');
 });
 
 test('a checkpoint keeps the run, so a restarted replica rejects the writes of an earlier one', () => {

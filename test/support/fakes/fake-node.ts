@@ -326,7 +326,7 @@ function createStatus(node: FakeNode): StatusApi {
     clusterTimeMs,
     measureQueues: () => ({ queues: [], isTruncated: false }),
     listSetAsideFiles: () => [],
-    listUnfinishedRestores: () => [],
+    describeUnfinishedRestores: () => [],
     disk: () => ({ state: 'ample', freeBytes: 2 ** 40, totalBytes: 2 ** 41 }),
     ringPosition: () => undefined,
     groupStatus: () => node.groups.map((group) => describeGroup(node, group)),

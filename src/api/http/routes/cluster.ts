@@ -11,7 +11,6 @@ import { crc32 } from 'node:zlib';
 import type { JsonObject } from '../../../base/encoding/json-values.js';
 import { QuoinError } from '../../../base/errors.js';
 import type { Release } from '../../../base/levels.js';
-import { describeRestoring } from '../../../base/restore-mark.js';
 import type { ClusterMap, GroupDescription, NodeDescription } from '../../../cluster/map.js';
 import { listFormerReplicas, slotsHandedOverBy } from '../../../cluster/replica-changes.js';
 import type { MemberStatus } from '../../../node/types.js';
@@ -211,7 +210,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
       ...gateway.warnings(),
       ...node.status.level.earlierReleases.warnings,
       ...node.status.level.credentials.warnings,
-      ...node.status.listUnfinishedRestores().map(describeRestoring),
+      ...node.status.describeUnfinishedRestores(),
     ],
     certificateExpiresAt:
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),

@@ -51,7 +51,7 @@ export function keyDiffers(context: ExecutionContext, key: Buffer): ErrorReply {
 }
 
 function restoring(context: ExecutionContext): ErrorReply {
-  return ErrorReply.of('RESTORING', describeRestoring(getBucketName(context)));
+  return ErrorReply.of('RESTORING', describeRestoring(getBucketName(context), true));
 }
 
 /** Returns the reply to a transaction whose condition on this key has failed. A commit on a table or queue needs the fence absent. */
