@@ -59,8 +59,8 @@ describe('the enforcer of maxMemory', () => {
     const bound = kib * 1024;
     const { engine, keeper } = keeperOf({ maxMemoryBytes: bound, eviction: 'lru' });
     for (let i = 1; i <= 5000; i++) {
-      expect(keeper.evict(keeper.access.recordBytes(200), 10_000, () => {})).toBe(true);
-      put(engine, `k${i}`, Buffer.alloc(195), i);
+      expect(keeper.evict(keeper.access.recordBytes(500), 10_000, () => {})).toBe(true);
+      put(engine, `k${i}`, Buffer.alloc(50 + ((i * 37) % 400)), i);
       keeper.compact(256);
     }
     expect(engine.dataBytes()).toBeGreaterThan(bound / 8);

@@ -5,7 +5,8 @@
  *
  * All memory that the engine has allocated for records, index and statistics counts against `maxMemoryBytes`, including unused
  * parts of slabs. The ledger, which holds records that are not written back yet, does not count and has a bound of its own.
- * Index and statistics count for at most half of the bound: they would fill a small bucket, and no removal frees them.
+ * The *overhead* (index, statistics, and holes that compaction cannot free) counts for at most half of the bound: it would fill a small
+ * bucket, and no removal frees it.
  *
  * How the bound is enforced. Removing a record leaves a hole in its slab, which only records of that size can use. So 'used'
  * memory is the allocated memory less the holes that could be freed by compaction (as `compact` does), and removal
@@ -41,7 +42,7 @@ const COMPACTION_THRESHOLD = 0.98;
 const KEYS_PER_CHECK = 32;
 /** A write that needs more than this share of the bound is large: keys are evicted for it only if that frees enough. */
 const LARGE_SHARE = 1 / 64;
-/** Index and statistics count for at most this share of the bound. */
+/** The overhead counts for at most this share of the bound. */
 const MAX_OVERHEAD_SHARE = 1 / 2;
 /** Size of the smallest record: it limits how many keys must be removed for a large one. */
 export const MIN_RECORD_BYTES = 48;
@@ -184,8 +185,8 @@ export class RetentionEnforcer {
   /** The allocated bytes that count against the bound. */
   #countedBytes(): number {
     const { maxMemoryBytes } = this.policy;
-    const exemptBytes =
-      maxMemoryBytes === 0 ? 0 : this.access.overheadBytes() - maxMemoryBytes * MAX_OVERHEAD_SHARE;
+    const overheadBytes = this.access.overheadBytes() + this.#fixedFreeBytes;
+    const exemptBytes = maxMemoryBytes === 0 ? 0 : overheadBytes - maxMemoryBytes * MAX_OVERHEAD_SHARE;
     return this.access.memoryBytes() - Math.max(0, Math.ceil(exemptBytes));
   }
 
