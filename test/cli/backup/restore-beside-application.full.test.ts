@@ -266,6 +266,7 @@ test.each(['default', 'later', 'eventual'])(
     const keep = `restore --abandon --bucket ${name} --keep`;
     const { code, out } = await run(['cluster', 'status', '--check']);
     expect([code, out]).toEqual([1, expect.stringContaining(keep)]);
+    expect(out).toContain(name === 'eventual' ? 'again with --overwrite' : 'again without --replace');
     const resumed = await run(['restore', file, '--bucket', `streams=${name}`]);
     expectFailure(resumed, 1, 'BUCKET_NOT_EMPTY');
     expect(resumed.err).toMatch(/--overwrite.*--keep/s);
