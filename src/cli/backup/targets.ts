@@ -149,15 +149,6 @@ function findEvictionLimit({ eviction = 'noeviction', maxMemoryBytes = 0 }: Json
   return eviction === 'noeviction' || maxMemoryBytes === 0 ? undefined : Number(maxMemoryBytes);
 }
 
-/**
- * Returns whether the loss of one node may take restored keys away and leave the mark, which is in another log. Such keys look like
- * deleted ones.
- */
-function mayMarkOutliveKeys({ keys, acks }: JsonObject, groups: readonly (readonly unknown[])[]): boolean {
-  if (keys === 'together' || groups.length < 2 || new Set(groups.flat()).size < 2) return false;
-  return acks === 0 || groups.some((members) => members.length < 2);
-}
-
 /** Returns whether the bucket has a key other than a fence. */
 async function holdsKeys(bucket: Commands): Promise<boolean> {
   const count = Number(await retryWhileSlow(() => bucket.read('DBSIZE')));
@@ -174,8 +165,6 @@ export class RestoreTargets {
   readonly opened = new Map<number, Target>();
   readonly #wanted: ReadonlyMap<number, NamedBucket>;
   readonly #options: TargetsOptions;
-  /** The members of each data group. */
-  readonly #groups: readonly (readonly unknown[])[];
   readonly #groupSize: number;
   /** The buckets that the cluster had before the restore, and those that the restore has created, by name. */
   readonly #existing = new Map<string, JsonObject>();
@@ -188,8 +177,10 @@ export class RestoreTargets {
     this.#wanted = new Map(wanted.map((named) => [named.bucket.id, named]));
     this.#options = options;
     const groups = asList(options.client.map.groups).map(asObject);
-    this.#groups = groups.filter(({ id }) => id !== 0).map(({ members }) => asList(members));
-    this.#groupSize = Math.max(1, ...this.#groups.map((members) => members.length));
+    this.#groupSize = Math.max(
+      1,
+      ...groups.map(({ id, members }) => (id === 0 ? 0 : asList(members).length)),
+    );
   }
 
   /** The names of the buckets in which the restore has begun and not ended. */
@@ -319,7 +310,8 @@ export class RestoreTargets {
     else if (plan === 'merge') await this.#beginMerge(named, target, fence);
     else {
       const position = await this.#resume(target, fence);
-      if (!mayMarkOutliveKeys(found, this.#groups)) target = { ...target, progress: { order, position } };
+      // Spread keys are in other logs than the mark, which may have lost acknowledged writes. Those would look like deleted keys.
+      if (found.keys === 'together') target = { ...target, progress: { order, position } };
     }
     await writeRestoreMarker(commands, target);
     await fence?.beginWriting();

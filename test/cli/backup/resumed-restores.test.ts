@@ -207,25 +207,12 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     return ['plain:', 'stream:', 'table:'].map((prefix) => sent.find((key) => key.startsWith(prefix))!);
   }
 
-  test('a resume does not bring back deleted keys, but completes tables and the TTLs of fields', async () => {
+  test('a resume completes tables, TTLs of fields and spread keys, and brings back no other deleted key', async () => {
     const [string, stream, row] = (await interruptLongRestore()) as [string, string, string];
     expect(target('del', string, stream, row)).toBe(3);
     await restore();
-    source('del', string, stream);
+    if (keys === 'together') source('del', string, stream);
     expect(readEverything(target)).toEqual(readEverything(source));
-  });
-
-  test.each([
-    ['shards acknowledge before a replica has the write', 0, ['n3', 'n4']],
-    ['a shard has one node', 1, ['n3']],
-  ])('if %s, a resume writes the keys that another shard may have lost', async (_name, acks, members) => {
-    cluster.map.groups.push({ id: 2, members });
-    const bucket = cluster.buckets.get('target')!;
-    cluster.buckets.set('target', { ...bucket, primary: { acks: acks === 0 ? 0 : 1 } });
-    const [string] = (await interruptLongRestore()) as [string];
-    target('del', string);
-    await restore();
-    expect(target('exists', string)).toBe(keys === 'spread' ? 1 : 0);
   });
 
   test('a resume with --overwrite brings back deleted keys', async () => {
