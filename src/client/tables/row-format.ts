@@ -268,7 +268,7 @@ export class RowFormat {
   ): Promise<boolean> {
     if (!field.isArray) return await this.ignoresField(input, field.names, output);
     for (const invalid of [Symbol('invalid'), Number.NaN]) {
-      const read = await this.tryParse(copyPlainData(field.withValue(input, invalid)));
+      const read = await this.tryParseWith(input, field, invalid);
       if (read === undefined) return false;
       const allowed = kept.union(new Set(field.listValues(read).map(toKeyScalar)));
       if (!field.listValues(output).every((element) => allowed.has(toKeyScalar(element)))) return false;
@@ -286,6 +286,13 @@ export class RowFormat {
         return false;
     }
     return true;
+  }
+
+  /** Like `tryParse`, with one value in the field. A schema may reject an array of one element, as if it checks a sum of them. */
+  async tryParseWith(input: unknown, field: IndexField, value: unknown): Promise<StoredFields | undefined> {
+    const output = await this.tryParse(copyPlainData(field.withValue(input, value)));
+    if (output !== undefined || !field.isArray) return output;
+    return await this.tryParse(copyPlainData(field.withValueInAll(input, value)));
   }
 
   /** Resolves to the schema's output without `upgrade`, or to undefined if the schema rejects the input. */

@@ -255,3 +255,24 @@ test('the types know the declared paths of loose objects', async () => {
   await parcels.set({ id: 1, to: { city: 'Bath' } });
   expect(await byCity.get('Bath')).toMatchObject({ id: 1 });
 });
+
+test('a lookup converts its value although the schema needs several elements', async () => {
+  const Order = z
+    .object({
+      id: z.int(),
+      lines: z.array(z.object({ sku: z.string().toUpperCase(), cents: z.int() })),
+      cents: z.int(),
+      parties: z.array(z.email().toLowerCase().catch('nobody@example.com')).min(2),
+    })
+    .refine(({ lines, cents }) => lines.reduce((sum, line) => sum + line.cents, 0) === cents);
+  const orders = bucket.table('orders', Order, {
+    key,
+    indexes: { bySku: { fields: ['lines[].sku'] }, byParty: { fields: ['parties[]'] } },
+  });
+  const lines = ['tea', 'cake'].map((sku) => ({ sku, cents: 2 }));
+  await orders.insert({ id: 1, lines, cents: 4, parties: ['Ada@example.com', 'nobody@example.com'] });
+  const countParty = (party: string) => orders.index('byParty').count({ where: { 'parties[]': party } });
+  expect(await orders.index('bySku').count({ where: { 'lines[].sku': 'cake' } })).toBe(1);
+  expect(await countParty('Ada@example.com')).toBe(1);
+  expect(await countParty('no address')).toBe(0);
+});

@@ -107,6 +107,14 @@ export class IndexField {
     return setNested(row, this.#outer, [setNested(first, this.#inner, value)]) as Fields;
   }
 
+  /** Like `withValue`, but an array keeps its length, and each element gets the value. */
+  withValueInAll(row: unknown, value: unknown): Fields {
+    const [inner, elements] = [this.#inner, getNested(row, this.#outer)];
+    if (inner === undefined || !Array.isArray(elements)) return this.withValue(row, value);
+    const changed = elements.map((element) => setNested(element, inner, value));
+    return setNested(row, this.#outer, changed) as Fields;
+  }
+
   /** Returns a copy of `row` with the values of `source`. Elements keep their other fields if both arrays have the same length. */
   withValuesFrom(row: Fields, source: object): Fields {
     const [inner, own, wanted] = [this.#inner, getNested(row, this.#outer), getNested(source, this.#outer)];

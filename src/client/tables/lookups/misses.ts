@@ -114,21 +114,23 @@ export class MissResolver {
   /** Returns undefined if the schema keeps the value or rejects it. */
   async #convert(sample: Buffer, name: string, value: KeyPart): Promise<KeyPart | undefined> {
     const field = this.#layout.getField(name);
-    const toInput = (part: KeyPart): StoredFields => field.withValue(parseStoredFields(sample), part);
-    const output = await this.#format.tryParse(toInput(value));
+    const row = parseStoredFields(sample);
+    const output = await this.#format.tryParseWith(row, field, value);
     const read = field.getScalar(output);
     // A schema that adds elements of its own does not show which one stands for the value.
-    if (output !== undefined && field.listValues(output).length > 1) return undefined;
+    if (output !== undefined && new Set(field.listValues(output).map(toKeyScalar)).size > 1) return undefined;
     if (output === undefined || typeof read !== typeof value || read === value || Number.isNaN(read))
       return undefined;
-    if (await this.#format.hasFallback(toInput(value), field, output)) return undefined;
-    if (read !== field.getScalar(parseStoredFields(sample))) return read;
+    if (await this.#format.hasFallback(field.withValueInAll(row, value), field, output)) return undefined;
+    if (read !== field.getScalar(row)) return read;
     // Either the sample is the wanted row, or the schema computes this field from the sample's others.
     const varied = await Promise.all(
-      listVariants(value).map((other) => this.#format.tryParse(toInput(other))),
+      listVariants(value).map((other) => this.#format.tryParseWith(row, field, other)),
     );
-    const accepted = varied.filter((row) => row !== undefined);
-    return accepted.length > 0 && accepted.every((row) => field.getScalar(row) === read) ? undefined : read;
+    const accepted = varied.filter((other) => other !== undefined);
+    return accepted.length > 0 && accepted.every((other) => field.getScalar(other) === read)
+      ? undefined
+      : read;
   }
 
   /** Concurrent misses share a search. One that has begun earlier may have found the table still empty, so it does not count. */
