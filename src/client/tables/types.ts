@@ -274,6 +274,8 @@ export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<
   ): TableIndex<Shape['row'], DeclaredFields<Shape['indexes'][Name]>>;
 }
 
+declare const TABLE_NAME: unique symbol;
+
 /** What `snapshot` needs of a table's type. */
 export interface SnapshotTable {
   readonly name: string;
@@ -292,9 +294,14 @@ export type SnapshotRow<Member extends SnapshotTable> = Member extends unknown
  * A table, with the methods that it has only outside a transaction. Only `snapshot` reads the name in the type, so tables of one shape
  * can stand in for each other.
  */
-export interface Table<Shape extends TableShape, _Name extends string = string>
+export interface Table<Shape extends TableShape, Name extends string = string>
   extends TransactionTable<Shape> {
   readonly name: string;
+  /**
+   * Exists only in the type. Without it, an array of such tables would keep just one of their names.
+   * @internal
+   */
+  readonly [TABLE_NAME]?: { readonly [Key in Name | typeof TABLE_NAME]?: never };
   /**
    * Sets the rows in the lines of `quoin table export`, after `upgrade` and with their expiries, and returns their number. It skips
    * expired rows, and commits batches. If it rejects a line, the error names it, and the lines before it are imported.

@@ -187,6 +187,9 @@ test('tables of one shape fit the same type, and a snapshot still has their name
   const names = (await collect(store.bucket().snapshot([accounts, archive]))).map(({ table }) => table);
   expectTypeOf(names).toEqualTypeOf<('accounts' | 'archive')[]>();
   expect(names).toEqual(['accounts', 'archive']);
+  const list = [accounts, archive];
+  const listed = await collect(store.bucket().snapshot(list));
+  expectTypeOf(listed.map(({ table }) => table)).toEqualTypeOf<('accounts' | 'archive')[]>();
 });
 
 test('a snapshot in a cluster lasts through writes, and is aborted when its leader is lost', async () => {
