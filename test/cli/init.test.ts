@@ -2,7 +2,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { loadConfiguration } from '../../src/cli/start/configuration.js';
 import { formatShardFile } from '../../src/config/index.js';
 import { readCredentials } from '../../src/security/credentials.js';
@@ -99,4 +99,14 @@ test('init token creates a join token only in a directory with the certificate a
   expectFailure(await quoin(['init', 'token', '--dir', directory]), 1, 'NOT_FOUND');
   writeFileSync(join(dir, 'n1/authority/ca.key'), 'damaged');
   expectFailure(await quoin(['init', 'token', '--dir', dir]), 1, 'CONFIG_INVALID');
+});
+
+test("init token needs no --dir in the first node's folder, and does not replace one that is given", async () => {
+  const dir = join(directory, 'copied');
+  await quoin(['init', '--dir', dir, '--hosts', '127.0.0.1']);
+  const before = process.cwd();
+  onTestFinished(() => process.chdir(before));
+  process.chdir(join(dir, 'n1'));
+  expect((await quoin(['init', 'token', '--node', 'n2'])).out).toMatch(/^[\w-]{64,}\n$/);
+  expectFailure(await quoin(['init', 'token', '--dir', 'mistyped']), 1, 'NOT_FOUND');
 });

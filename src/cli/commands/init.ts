@@ -180,6 +180,8 @@ ${join(shortPath(dir), first!.id, AUTHORITY_DIRECTORY)} signs all certificates: 
 /** Finds the certificate authority. `dir` may be the output of `quoin init`, a node's directory, or the authority's own directory. */
 function findAuthority(dir: string): Authority {
   const candidates = [dir, join(dir, AUTHORITY_DIRECTORY), join(dir, 'n1', AUTHORITY_DIRECTORY)];
+  // A node's machine has only a copy of the node's folder, and the command is run in it.
+  if (dir === DEFAULT_DIRECTORY) candidates.push(AUTHORITY_DIRECTORY);
   const found = candidates.find((one) => existsSync(join(one, 'ca.key')));
   if (found !== undefined) return new Authority(found);
   throw new QuoinError('NOT_FOUND', `--dir ${dir}: no authority of a cluster is there`, {
