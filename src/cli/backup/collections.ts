@@ -33,7 +33,7 @@ import type { RestoreMarks } from './marks.js';
 import type { RecordWriter } from './record-writer.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup } from './staging.js';
-import { checkHoldsCollections, type Target } from './targets.js';
+import { checkHoldsCollections, isResumedByRun, type Target } from './targets.js';
 import { encodeField, toCollectionCommand, toElementCommand, toFieldTtlCommand } from './write-commands.js';
 
 const NOTHING = Buffer.alloc(0);
@@ -108,7 +108,7 @@ export class CollectionWriter {
     let sizeBytes = 0;
     let sentCount = 0;
     let isLarge = false;
-    for (const [name, value] of this.#selectElements(group, collection, id, counts)) {
+    for (const [name, value] of this.#selectElements(target, group, collection, id, counts)) {
       if (isRestored) continue;
       commands.push(toElementCommand(target.run, key, name, value));
       sentCount++;
@@ -136,6 +136,7 @@ export class CollectionWriter {
 
   /** Yields the records to write, named by id, section and name, and counts the elements among them. */
   *#selectElements(
+    target: Target,
     { metadata, elements }: RecordGroup,
     collection: CollectionMetadata,
     id: CollectionId,
@@ -154,7 +155,11 @@ export class CollectionWriter {
         continue;
       }
       counts.found++;
-      if (hasExpired(element)) continue;
+      if (hasExpired(element)) {
+        // An earlier run may have written this field, and ended before it could set its TTL.
+        if (isResumedByRun(target)) this.#keepFieldTtl(metadata, element);
+        continue;
+      }
       counts.live++;
       yield [Buffer.concat([id, sectionAndName]), value];
       if (collection.type === 'zset') {

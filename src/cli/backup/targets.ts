@@ -62,6 +62,11 @@ export interface UnfinishedCollection {
   readonly id: CollectionId;
 }
 
+/** Returns whether a run continues an interrupted restore into a bucket that was empty, so that it may keep its collections. */
+export function isResumedByRun({ hasKeys, mark, run }: Target): boolean {
+  return hasKeys && run !== undefined && !mark.endsWith(MERGED_SUFFIX);
+}
+
 /** `a=b` restores bucket a as b. */
 export function parseRenames(texts: readonly string[]): ReadonlyMap<string, string> {
   const renames = new Map<string, string>();

@@ -215,6 +215,20 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     expect(readEverything(target)).toEqual(readEverything(source));
   });
 
+  test.each([false, true])(
+    'a resume removes the fields that have expired since the interruption (overwrites: %s)',
+    async (overwrites) => {
+      source('hset', 'sessions', 'only', LONG);
+      source('hexpire', 'sessions', 3600, 'FIELDS', 1, 'only');
+      await interruptLongRestore();
+      cluster.store.nowMs += 3_600_001;
+      await restore({ overwrites });
+      for (const key of ['large', 'large:0', 'large:39'])
+        expect(plain(target('hkeys', key))).toEqual(['long']);
+      expect(target('exists', 'sessions')).toBe(0);
+    },
+  );
+
   test('a resume with --overwrite brings back deleted keys', async () => {
     expect(target('del', ...(await interruptLongRestore()))).toBe(3);
     await restore({ overwrites: true });
