@@ -98,3 +98,14 @@ test.each(['bucket', 'disk'])('a full %s accepts cleanups and lease renewals', a
   ];
   for (const [words, reply] of cleanups) expect(await run(words), words.join(' ')).toEqual(reply);
 });
+
+test('a small bucket with spread keys keeps its newest streams, within its limit', async () => {
+  const world = new NodeWorld('small buckets', 1);
+  const retention = { maxIdleMs: 0, maxMemoryBytes: 128 * 1024, eviction: 'lru' } as const;
+  const [node] = (await world.startAll({ buckets: [{ ...SPREAD_BUCKET, retention }] })) as [Node];
+  for (let key = 0; key < 600; key++)
+    expect(await world.run(node, ['XADD', key, '1-1', 'field', VALUE])).toBe('1-1');
+  const count = Number(await world.run(node, ['DBSIZE']));
+  expect(count).toBeGreaterThan(100);
+  expect(count * VALUE.length).toBeLessThan(retention.maxMemoryBytes / 2);
+});

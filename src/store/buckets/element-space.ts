@@ -284,6 +284,10 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     return Math.max(0, this.#engineBytes - this.garbage.sizeBytes);
   }
 
+  overheadBytes(): number {
+    return this.engine.access?.overheadBytes() ?? 0;
+  }
+
   estimateElementBytes(stored: Buffer): number {
     const bytesPerElement = this.#engineBytes / Math.max(1, this.engine.keyCount());
     const metadata = decodeMetadata(stored);

@@ -97,6 +97,8 @@ export interface GarbageSlice {
 export interface ElementMemory {
   /** Returns the memory of the elements, excluding those of removed collections. */
   usedBytes(): number;
+  /** Returns the part of `usedBytes` that holds no records. */
+  overheadBytes(): number;
   /** Returns the memory of the elements that belong to the key with this stored value. */
   estimateElementBytes(stored: Buffer): number;
   /** The elements of removed collections that are not deleted yet. */
@@ -179,13 +181,14 @@ export class RetentionEnforcer {
     const free = this.access.freeBytes();
     // The observed value cannot exceed the current holes, so it shrinks when they are filled.
     if (free < this.#fixedFreeBytes) this.#fixedFreeBytes = free;
-    return this.#countedBytes() - (free - this.#fixedFreeBytes) + (this.elements?.usedBytes() ?? 0);
+    const countedBytes = this.#countBytes(this.elements?.overheadBytes() ?? 0);
+    return countedBytes - (free - this.#fixedFreeBytes) + (this.elements?.usedBytes() ?? 0);
   }
 
-  /** The allocated bytes that count against the bound. */
-  #countedBytes(): number {
+  /** Returns the allocated bytes, less the overhead that exceeds its share of the bound. */
+  #countBytes(elementOverheadBytes = 0): number {
     const { maxMemoryBytes } = this.policy;
-    const overheadBytes = this.access.overheadBytes() + this.#fixedFreeBytes;
+    const overheadBytes = this.access.overheadBytes() + this.#fixedFreeBytes + elementOverheadBytes;
     const exemptBytes = maxMemoryBytes === 0 ? 0 : overheadBytes - maxMemoryBytes * MAX_OVERHEAD_SHARE;
     return this.access.memoryBytes() - Math.max(0, Math.ceil(exemptBytes));
   }
@@ -222,7 +225,7 @@ export class RetentionEnforcer {
 
   get isCompactionDue(): boolean {
     const { maxMemoryBytes } = this.policy;
-    if (maxMemoryBytes === 0 || this.#countedBytes() <= maxMemoryBytes * COMPACTION_THRESHOLD) return false;
+    if (maxMemoryBytes === 0 || this.#countBytes() <= maxMemoryBytes * COMPACTION_THRESHOLD) return false;
     return this.access.freeBytes() > this.#fixedFreeBytes;
   }
 
