@@ -29,7 +29,11 @@ async function loadServers(options: ServerOptions): Promise<LocalServers> {
   });
   const listGreetings = () => resp.state.sessions.values().map(findGreeting);
   // A process of 0.9 could not take over a directory of a higher level.
-  options.node.admin.level.keepWhile(() => listGreetings().some((name) => name === 'ping'));
+  options.node.admin.level.keepWhile(() =>
+    listGreetings().some((name) => name === 'ping')
+      ? 'a process of Quoin 0.9 has the directory open'
+      : undefined,
+  );
   return {
     accept: (socket) => resp.accept(socket),
     hasAttachments: () => listGreetings().some((name) => name !== undefined),

@@ -258,6 +258,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
     levels: objectSchema({ lowest: COUNT_SCHEMA, highest: COUNT_SCHEMA }),
     level: orNull(COUNT_SCHEMA),
     keepsLevelMs: orNull(COUNT_SCHEMA),
+    levelKeptBy: orNull(STRING_SCHEMA),
     timeMs: { type: ['number', 'null'] },
     runId: STRING_SCHEMA,
     self: STRING_SCHEMA,

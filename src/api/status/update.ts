@@ -55,6 +55,7 @@ export function computeUpdateStatus(level: number | null, nodes: readonly Report
       selectIds(({ view }) => view.self === undefined),
       'down or silent, and must be started or removed',
     ),
+    ...nodes.flatMap(({ view: { levelKeptBy } }) => (typeof levelKeptBy === 'string' ? levelKeptBy : [])),
   ];
   if (awaited.length > 0) return { toLevel, waitsFor: awaited };
   if (nodes.some(({ view }) => view.keepsLevelMs === null))

@@ -55,12 +55,14 @@ export interface LevelStatus {
   readonly report: ReleaseReport;
   readonly earlierReleases: Pick<EarlierReleases, 'warnings'>;
   readonly credentials: Pick<MemberCredentials, 'warnings'>;
+  /** What needs the present level on this node, such as a process of the last release on its directory. */
+  readonly keptBy: string | undefined;
   /** Returns undefined if the node has not been heard from since this one started. */
   getRelease(node: NodeId): Release | undefined;
-  /** Raises the level to the highest that all nodes support. Rejects with UPDATE_INCOMPLETE while some node is older, down or fails the others' proofs. */
+  /** Raises the level to the highest that all nodes support. Rejects with UPDATE_INCOMPLETE while some node is older, down or fails the others' proofs, and while the level is kept. */
   raise(): Promise<RaisedLevel>;
-  /** Keeps the level from rising by itself while the condition holds. */
-  keepWhile(isNeeded: () => boolean): void;
+  /** Keeps the level from rising while the function returns a reason. */
+  keepWhile(findReason: () => string | undefined): void;
 }
 
 export class ClusterLevel implements LevelStatus {
@@ -72,7 +74,7 @@ export class ClusterLevel implements LevelStatus {
   /** The monotonic time until which this node wants the level to stay. Infinite if only an operator raises it. */
   readonly #keepsUntilMs: number;
   #nextPollMs = 0;
-  #isLevelNeeded = (): boolean => false;
+  #findReasonToKeep = (): string | undefined => undefined;
 
   constructor(parts: ClusterLevelParts, lifecycle: Readiness, cluster: NodeConfiguration['cluster']) {
     this.#parts = parts;
@@ -94,13 +96,17 @@ export class ClusterLevel implements LevelStatus {
       level.isBelowRelease &&
       (this.#lifecycle.notServing !== undefined ||
         this.#lifecycle.readinessReasons().length > 0 ||
-        this.#isLevelNeeded());
+        this.keptBy !== undefined);
     const keepsLevelMs = Math.max(this.#keepsUntilMs - clock.monotonicMs(), isHeldUp ? POLL_INTERVAL_MS : 0);
     return { ...level.release, keepsLevelMs };
   }
 
-  keepWhile(isNeeded: () => boolean): void {
-    this.#isLevelNeeded = isNeeded;
+  get keptBy(): string | undefined {
+    return this.#parts.level.isBelowRelease ? this.#findReasonToKeep() : undefined;
+  }
+
+  keepWhile(findReason: () => string | undefined): void {
+    this.#findReasonToKeep = findReason;
   }
 
   getRelease(node: NodeId): Release | undefined {
@@ -114,6 +120,10 @@ export class ClusterLevel implements LevelStatus {
     const levelBefore = this.#levelOfMap;
     const level = Math.max(levelBefore, ...[...reports.values()].map(({ highestLevel }) => highestLevel));
     if (level === levelBefore) return { level, levelBefore };
+    if (this.keptBy !== undefined)
+      throw new QuoinError('UPDATE_INCOMPLETE', `the level stays ${levelBefore}: ${this.keptBy}`, {
+        remedy: 'Stop that process, or restart it with this version.',
+      });
     const common = this.#commonLevel(reports);
     if (common <= levelBefore) {
       const awaited = this.#nodes.flatMap((id) => {

@@ -1,7 +1,9 @@
 /**
- * An application on a directory, for `releases/directory.test.ts`: `PACKAGE DIRECTORY VERSION [shared]`. PACKAGE is the folder of the
+ * An application on a directory, for `releases/directory.test.ts`: `PACKAGE DIRECTORY VERSION [shared] [held]`. PACKAGE is the folder of the
  * release that it has installed, and VERSION that of its table. It prints `ready`, and then one line of JSON for each line of its input.
+ * After the step `keepBusy` it also prints `wrote NAME` for each acknowledged row, and ends at the first call that fails.
  */
+import { equal } from 'node:assert/strict';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -10,12 +12,12 @@ import { z } from 'zod';
 import type * as Quoin from '../../../src/index.js';
 
 const DAY_MS = 86_400_000;
+const PAUSE_MS = 200;
 
-const [folder = '', directory = '', version, sharing] = process.argv.slice(2);
+const [folder = '', directory = '', version, ...flags] = process.argv.slice(2);
 const { open } = (await import(pathToFileURL(join(folder, 'dist/src/index.js')).href)) as typeof Quoin;
-const shared = sharing === 'shared';
-// An application that is alone with its directory keeps the level for a rollback, as the manual says.
-const cluster = shared ? {} : { raiseLevelAfter: 'never' };
+const shared = flags.includes('shared');
+const cluster = flags.includes('held') ? { raiseLevelAfter: '24h' } : {};
 const store = await open(directory, { shared, cluster, timeoutMs: 240_000 });
 const bucket = store.bucket();
 
@@ -38,6 +40,40 @@ async function listNames(entries: AsyncIterable<{ value: { name: string } }>): P
   return names;
 }
 
+function sendMails() {
+  return mails.work(({ value, complete }) => complete((tx) => tx.list('sent').push(value)), {
+    onError(error) {
+      // The lease can end during a takeover.
+      if ((error as Quoin.QuoinError).code !== 'LOCK_LOST') fail(error);
+    },
+  });
+}
+
+function fail(error: unknown): never {
+  console.error(error);
+  process.exit(1);
+}
+
+const closing = new AbortController();
+let busy = Promise.resolve();
+
+async function keepBusy(prefix: string): Promise<void> {
+  const worker = sendMails();
+  for (let round = 1; !closing.signal.aborted; round++) {
+    const name = `${prefix}${round}`;
+    await bucket.transaction(async (tx) => {
+      await tx.table(users).insert({ name, email: `${name}@example.com` });
+      await tx.queue(mails).add(name);
+      await tx.queue(reminders).add(name, { delayMs: DAY_MS });
+    });
+    process.stdout.write(`wrote ${name}\n`);
+    equal((await byEmail.get(`${name}@example.com`))?.name, name);
+    equal(await bucket.increment(`rounds:${prefix}`), round);
+    await delay(PAUSE_MS);
+  }
+  await worker.stop();
+}
+
 const STEPS: Readonly<Record<string, (name: string) => Promise<unknown>>> = {
   /** Adds a row, a job that is ready, and a delayed one. */
   async add(name) {
@@ -45,11 +81,16 @@ const STEPS: Readonly<Record<string, (name: string) => Promise<unknown>>> = {
     await mails.add(name);
     await reminders.add(name, { delayMs: DAY_MS });
   },
+  /** Adds rows and jobs, and completes jobs, until the application closes. */
+  keepBusy(prefix) {
+    busy = keepBusy(prefix).catch(fail);
+    return Promise.resolve();
+  },
   /** Starts a job that never ends. */
   start: () => new Promise((resolve) => mails.work(({ value }) => new Promise(() => resolve(value)))),
   /** Completes all jobs, and returns those that any process has completed. */
   async work() {
-    const worker = mails.work(({ value, complete }) => complete((tx) => tx.list('sent').push(value)));
+    const worker = sendMails();
     for (let left = 1; left > 0;) {
       await delay(50);
       const { ready, running, delayed } = await mails.counts();
@@ -74,5 +115,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   if (step === 'close') break;
   process.stdout.write(`${JSON.stringify((await STEPS[step]!(name)) ?? null)}\n`);
 }
+closing.abort();
+await busy;
 await store.close();
 process.stdin.destroy();

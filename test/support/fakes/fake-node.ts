@@ -290,6 +290,7 @@ function createStatus(node: FakeNode): StatusApi {
       },
       earlierReleases: { warnings: [] },
       credentials: { warnings: [] },
+      keptBy: undefined,
       report: RELEASE,
       getRelease: () => RELEASE,
     },

@@ -197,6 +197,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     ...releaseJson(report),
     level: map === undefined ? null : node.status.level.inUse,
     keepsLevelMs: Number.isFinite(report.keepsLevelMs) ? Math.ceil(report.keepsLevelMs) : null,
+    levelKeptBy: node.status.level.keptBy ?? null,
     timeMs: node.status.clusterTimeMs(),
     self: node.id,
     runId: getRunId(node),
