@@ -1,6 +1,6 @@
 /**
  * Queues of BullMQ in the bucket `default`, while its cluster is updated. The arguments are a route (`node`, `HAProxy` or `Sentinel`)
- * and its addresses. The program prints `completed` for each job of the busy queue, and obeys two lines on standard input:
+ * and its addresses with a login. The program prints `completed` for each job of the busy queue, and obeys two lines on standard input:
  *
  * - `park NAME` fills a new queue with active, waiting, prioritized and delayed jobs and a parent, and prints `parked NAME`;
  * - `finish` lets all jobs complete. The exit code is 0 if no call has failed and each job has completed once.
@@ -30,7 +30,12 @@ const [route, ...addresses] = process.argv.slice(2);
 const failsOver = route !== 'node';
 const places = addresses.map((address) => new Place(`redis://${address}/0`, `bullmq:${route}`));
 const [place] = places;
-if (route === 'Sentinel') place.options = { ...connection, sentinels: places.map(({ options }) => options) };
+if (route === 'Sentinel') {
+  const { username, password } = place.options;
+  const sentinels = places.map(({ options: { host, port } }) => ({ host, port }));
+  const login = { username, password, sentinelUsername: username, sentinelPassword: password };
+  place.options = { ...connection, ...login, sentinels };
+}
 
 const isExpected = ({ code, message }) =>
   CONNECTION_ERRORS.includes(code) || (failsOver && REPEATED_COMPLETION.test(message));

@@ -1,6 +1,7 @@
 /**
- * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
- * scripts, watch keys and process the jobs of BullMQ. Clients of both releases work on tables and queues.
+ * A real cluster with users and without TLS is updated node by node, goes back, and is updated for good, while clients work on strings
+ * and collections, run scripts, watch keys and process the jobs of BullMQ. Clients of both releases work on tables and queues.
+ * Of the changelog's steps, two apply to it: the nodes hold the level, and they get `QUOIN_CLUSTER_SECRET`.
  *
  * The earlier release is a package in `fixtures` (`scripts/release-fixture.mjs`). Nodes n1 and n2 are servers, and n3 is inside an
  * application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops. Queues work at one node.
@@ -14,7 +15,7 @@ import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { freeBasePort } from '../../../bench/support/ports.js';
-import { startProcess } from '../../../bench/support/processes.js';
+import { runProcess, startProcess } from '../../../bench/support/processes.js';
 import { LAST_RELEASE, type Release, readRelease, unpackRelease } from '../../../bench/support/releases.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
@@ -52,8 +53,10 @@ const BUCKETS = [
 ];
 /** The highest level of the last release. */
 const EARLIER_LEVEL: number = 5;
-/** The files in `deploy/` have this setting. */
-const KEEP_LEVEL = ['--set', 'cluster.raiseLevelAfter=24h'];
+/** This user is in the configuration. */
+const ADMINISTRATOR = { username: 'admin', password: 'winter-garden' };
+/** The command line of the earlier release adds this user. */
+const APPLICATION = { username: 'app', password: 'summer-meadow' };
 const EMBEDDED = 'n3';
 /** The node of scripts and parked jobs. It restarts but is never killed, because ioredis would then repeat commands that have run. */
 const REDIS_NODE = 'n2';
@@ -75,6 +78,18 @@ let next: Release;
 let application: string;
 let applications: QuoinProcess[];
 
+function withLogin({ username, password }: typeof APPLICATION, address: string): string {
+  return `${username}:${password}@${address}`;
+}
+
+/** Returns the words with which a command reaches a node as the administrator. */
+const reach = (id: string): string[] => ['--url', `http://${withLogin(ADMINISTRATOR, fleet.node(id).http)}`];
+
+/** Runs the command line of the earlier release, and resolves with its output. */
+function runEarlier(...words: readonly string[]): Promise<string> {
+  return runProcess(process.execPath, [earlier.program, ...words, ...reach(EMBEDDED)]);
+}
+
 function start(id: string, { folder, program }: Release, ...words: readonly string[]): QuoinProcess {
   if (id !== EMBEDDED) return fleet.startNode(id, { program, words });
   const started = fleet.startNode(id, { program: application, words: [folder] });
@@ -87,9 +102,10 @@ async function stop(id: string): Promise<void> {
   expect(await fleet.process(id).end()).toEqual({ code: 0, signal: null });
 }
 
-async function bringBack(id: string, release: Release, ...words: readonly string[]): Promise<void> {
-  start(id, release, ...words);
+async function bringBack(id: string, release: Release): Promise<void> {
+  start(id, release);
   await fleet.untilReady();
+  expect((await fetch(`http://${fleet.node(id).http}/v1/kv/default/counter`)).status).toBe(401);
 }
 
 async function install(release: Release, ...ids: readonly string[]): Promise<void> {
@@ -113,13 +129,7 @@ async function untilAllWork(): Promise<void> {
 }
 
 async function status(): Promise<{ readonly level: number; readonly versions: readonly string[] }> {
-  const { out } = await quoin([
-    'cluster',
-    'status',
-    '--json',
-    '--url',
-    `http://${fleet.node(EMBEDDED).http}`,
-  ]);
+  const { out } = await quoin(['cluster', 'status', '--json', ...reach(EMBEDDED)]);
   const { level, nodes } = JSON.parse(out) as Status;
   return { level, versions: nodes.map(({ version, levels }) => `${version} up to ${levels.highest}`) };
 }
@@ -163,8 +173,10 @@ async function startHaproxy(): Promise<string> {
   return address;
 }
 
-async function startQueues(...route: Parameters<typeof SteadyQueues.start>): Promise<SteadyQueues> {
-  const started = await SteadyQueues.start(...route);
+async function startQueues(
+  ...[route, ...addresses]: Parameters<typeof SteadyQueues.start>
+): Promise<SteadyQueues> {
+  const started = await SteadyQueues.start(route, ...addresses.map((each) => withLogin(APPLICATION, each)));
   onTestFinished(() => started.stop());
   queues.push(started);
   return started;
@@ -183,7 +195,11 @@ async function startWorkloads(): Promise<void> {
     await startQueues('HAProxy', await startHaproxy());
     await startQueues('Sentinel', ...fleet.nodes.map((node) => node.resp));
   }
-  redis = new Redis(`redis://${resp}`, { maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS });
+  redis = new Redis(`redis://${resp}`, {
+    ...APPLICATION,
+    maxRetriesPerRequest: null,
+    retryStrategy: () => RECONNECT_MS,
+  });
   // A connection that breaks is not a failure. A call that fails rejects.
   redis.on('error', () => undefined);
   onTestFinished(() => redis.disconnect());
@@ -191,16 +207,27 @@ async function startWorkloads(): Promise<void> {
   checks = [...watches, useCollections(loops, clients.bucket('spread')), useScript(loops, redis)];
 }
 
+/** `SteadyClients` has the HTTP addresses, so this client gets those of the Redis protocol. */
 function connectClient(connect: typeof Client.connect): ReturnType<typeof Client.connect> {
-  const client = connect({ nodes: fleet.nodes.map(({ http }) => `http://${http}`), timeoutMs: TIMEOUT_MS });
+  const client = connect({
+    nodes: fleet.nodes.map(({ resp }) => `redis://${resp}`),
+    ...APPLICATION,
+    timeoutMs: TIMEOUT_MS,
+  });
   onTestFinished(() => client.close());
   return client;
 }
 
 async function startStructures(client: ReturnType<typeof Client.connect>): Promise<void> {
-  const { nodes } = fleet;
+  const context = {
+    fleet,
+    nodes: fleet.nodes,
+    login: APPLICATION,
+    linearizable: 'default',
+    loops: clients.loops,
+  };
   for (const workload of Object.values(STRUCTURES)) {
-    const check = await workload({ fleet, nodes, client, linearizable: 'default', loops: clients.loops });
+    const check = await workload({ ...context, client });
     checks = [...checks, check ?? expect.fail('the bucket keeps its keys together')];
   }
 }
@@ -210,10 +237,16 @@ async function startEarlierCluster(): Promise<void> {
   fleet = await Fleet.prepare({
     hasElections: true,
     cluster: {
-      raiseLevelAfter: '0s',
+      raiseLevelAfter: '24h',
       ...(IS_CAMPAIGN ? {} : { electionTimeout: `${ELECTION_TIMEOUT_MS}ms` }),
     },
-    sections: { buckets: BUCKETS },
+    administrator: ADMINISTRATOR,
+    sections: {
+      buckets: BUCKETS,
+      security: {
+        users: [{ name: ADMINISTRATOR.username, password: ADMINISTRATOR.password, rules: '~* &* +@all' }],
+      },
+    },
   });
   onTestFinished(async ({ task }) => {
     if (task.result?.state === 'fail') process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
@@ -224,11 +257,14 @@ async function startEarlierCluster(): Promise<void> {
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
   await fleet.untilReady();
+  const passwordFile = join(fleet.directory, 'password');
+  writeFileSync(passwordFile, APPLICATION.password);
+  await runEarlier('user', 'add', APPLICATION.username, '--password-file', passwordFile);
   // Applications are updated later than their cluster.
   const client = pathToFileURL(join(earlier.folder, 'dist/src/client/index.js')).href;
   const { connect } = (await import(client)) as typeof Client;
   const buckets = BUCKETS.map(({ name }) => name);
-  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect });
+  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect, login: APPLICATION });
   onTestFinished(() => clients.close());
   await startWorkloads();
   const [earlierClient, nextClient] = [connectClient(connect), connectClient(Client.connect)];
@@ -240,7 +276,7 @@ async function startEarlierCluster(): Promise<void> {
 
 /** Reads a range in a transaction of this release's client. Resolves with the list that it writes to. */
 async function pushInTransaction(element: string): Promise<string[]> {
-  const client = Client.connect({ nodes: fleet.nodes.map(({ resp }) => `redis://${resp}`) });
+  const client = Client.connect({ nodes: fleet.nodes.map(({ resp }) => `redis://${resp}`), ...APPLICATION });
   try {
     await client.bucket().transaction(async (tx) => {
       for await (const { key } of tx.entries({ prefix: 'absent:' })) expect.fail(key);
@@ -255,13 +291,17 @@ async function pushInTransaction(element: string): Promise<string[]> {
 /** Releases may fill a new collection in different ways, and `checkReplicas` compares the results. Some members come twice. */
 async function fillCollections(): Promise<void> {
   const pairs = Array.from({ length: 1200 }, (_, index) => [(index * 7) % 900, index % 1000]).flat();
+  // The application's user may not run RESTORE.
+  const administrator = redis.duplicate(ADMINISTRATOR);
+  onTestFinished(() => administrator.disconnect());
   for (const [name, count] of Object.entries({ ZADD: 1000, HSET: 900, SADD: 1000 })) {
     expect(await redis.call(name, name, ...pairs)).toBe(count);
-    await redis.restore(`restored ${name}`, 0, await redis.dumpBuffer(name));
+    await administrator.restore(`restored ${name}`, 0, await administrator.dumpBuffer(name));
   }
+  await administrator.quit();
 }
 
-/** Nodes of two releases serve as one cluster. One node's setting keeps the level when all are updated. */
+/** Nodes of two releases serve as one cluster. The level stays when all are updated. */
 async function updateOnTrial(): Promise<void> {
   await queuesAtNode.park('earlier');
   await install(next, 'n1', 'n3');
@@ -269,12 +309,15 @@ async function updateOnTrial(): Promise<void> {
     level: EARLIER_LEVEL,
     versions: listVersions(next, earlier, next),
   });
+  // The earlier command line must take its own version for the oldest, although 0.10 comes first as text.
+  expect(JSON.parse(await runEarlier('cluster', 'status', '--json'))).toMatchObject({
+    version: earlier.version,
+    update: { toLevel: HIGHEST_LEVEL, waitsFor: [`n2 still runs ${earlier.version}`] },
+  });
   expect(await pushInTransaction('mixed')).toEqual(['mixed']);
   await fillCollections();
-  await stop('n2');
-  await bringBack('n2', next, ...KEEP_LEVEL);
+  await install(next, 'n2');
   await queuesAtNode.park('next');
-  await untilAllWork();
   expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: listVersions(next, next, next) });
 }
 
@@ -287,15 +330,8 @@ async function killOneAndGoBack(): Promise<void> {
   expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: listVersions(earlier, earlier, earlier) });
 }
 
-async function updateForGood(): Promise<void> {
-  await install(next, 'n3', 'n2');
-  await stop('n1');
-  await bringBack('n1', next, ...KEEP_LEVEL);
-  await untilAllWork();
-}
-
 async function raiseLevel(): Promise<void> {
-  const { out } = await quoin(['cluster', 'raise-level', '--url', `http://${fleet.node('n1').http}`]);
+  const { out } = await quoin(['cluster', 'raise-level', ...reach('n1')]);
   expect(out).toBe(`the level has risen from ${EARLIER_LEVEL} to ${HIGHEST_LEVEL}\n`);
   await expect
     .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
@@ -303,6 +339,8 @@ async function raiseLevel(): Promise<void> {
   await untilAllWork();
   expect(await pushInTransaction('raised')).toEqual(['mixed', 'raised']);
   await queuesAtNode.park('raised');
+  // From now on, a new link needs the proof of the secret.
+  await install(next, 'n1');
 }
 
 /** The earlier release refuses the directory and the cluster, and changes neither. */
@@ -314,8 +352,8 @@ async function tryEarlierRelease(): Promise<void> {
   expect(filesIn(dataDirectory)).toEqual(files);
 
   const map = async (): Promise<unknown> => {
-    const answer = await fetch(`http://${fleet.node('n2').http}/v1/cluster`);
-    const { epoch, nodes } = (await answer.json()) as { epoch: number; nodes: { incarnation: string }[] };
+    type View = { epoch: number; nodes: { incarnation: string }[] };
+    const { epoch, nodes } = await fleet.fetchJson<View>('/v1/cluster', 'n2');
     return [epoch, nodes.map(({ incarnation }) => incarnation)];
   };
   const before = await map();
@@ -348,12 +386,12 @@ async function checkReplicas(): Promise<void> {
   await expect.poll(countStates, { timeout: TIMEOUT_MS, interval: 200 }).toBe(1);
 }
 
-test('a cluster of the last release is upgraded, rolled back and upgraded again, without a failed call or a lost write', async () => {
+test('a cluster of the last release with users is upgraded, rolled back and upgraded again, without a failed call or a lost write', async () => {
   await startEarlierCluster();
   const hasNewLevel = EARLIER_LEVEL < HIGHEST_LEVEL;
   await updateOnTrial();
   await killOneAndGoBack();
-  await updateForGood();
+  await install(next, 'n3', 'n2', 'n1');
   if (hasNewLevel) await raiseLevel();
   await checkClients();
   await checkReplicas();

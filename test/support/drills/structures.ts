@@ -5,12 +5,14 @@ import { ROOT } from '../../../bench/support/checkout.js';
 import { startProcess } from '../../../bench/support/processes.js';
 import { hasErrorCode } from '../../../src/client/bucket/key-errors.js';
 import type { Bucket } from '../../../src/client/index.js';
+import type { Login } from '../../../src/client/transport/login.js';
 import { TIMEOUT_MS } from '../processes/fleet.js';
 import type { Context, Workload } from './workload.js';
 
-/** The update from the last release runs these workloads too, without a login or TLS. */
-type StructureContext = Pick<Context, 'fleet' | 'nodes' | 'client' | 'linearizable' | 'loops'> &
-  Partial<Pick<Context, 'login'>>;
+/** The update from the last release runs these workloads too, without TLS. */
+type StructureContext = Pick<Context, 'fleet' | 'nodes' | 'client' | 'linearizable' | 'loops'> & {
+  readonly login: Login;
+};
 
 const User = z.object({ id: z.int(), email: z.string(), round: z.int(), visits: z.int().default(0) });
 const WRITERS = [0, 1];
@@ -47,8 +49,8 @@ async function listValues<Value>(entries: AsyncIterable<{ value: Value }>): Prom
 async function startWorkerProcess({ nodes, login, linearizable: bucket }: StructureContext, name: string) {
   const options = {
     ...login,
-    nodes: nodes.map(({ http }) => `${login ? 'https' : 'http'}://${http}`),
-    tls: login && { ca: String(login.tls.ca) },
+    nodes: nodes.map(({ http }) => `${login.tls ? 'https' : 'http'}://${http}`),
+    tls: login.tls && { ca: String(login.tls.ca) },
     timeoutMs: TIMEOUT_MS,
   };
   const settings = JSON.stringify({ options, bucket, name, policy: JOB_POLICY });

@@ -16,7 +16,7 @@ import { formatAddress, splitAddress } from '../../../src/base/network/address.j
 import { computeSlot } from '../../../src/base/slots.js';
 import type { LocalLayout } from '../../../src/cli/up/layout.js';
 import { parseNodeUrl } from '../../../src/client/discovery/node-selector.js';
-import { ANONYMOUS_LOGIN } from '../../../src/client/transport/login.js';
+import { ANONYMOUS_LOGIN, type Login } from '../../../src/client/transport/login.js';
 import { getOnce, queryNode } from '../../../src/client/transport/single-request.js';
 import type { SecureLogin } from './real-clients.js';
 
@@ -133,6 +133,8 @@ export interface FleetOptions {
   readonly cluster?: Readonly<Record<string, unknown>>;
   /** The value of `QUOIN_CLUSTER_SECRET`; empty for none. Default: `FLEET_SECRET`, unless the nodes have `cluster.secret` or certificates. */
   readonly secret?: string;
+  /** The user as whom the fleet asks nodes that have users but no TLS. */
+  readonly administrator?: Login;
   /** Roles other than the default ones, by node. */
   readonly roles?: Readonly<Record<string, readonly string[]>>;
   /** Other sections of the configuration. */
@@ -358,21 +360,23 @@ export class Fleet {
     return (await this.get(id, '/readyz')).status === 200 || undefined;
   }
 
+  get #administrator(): Login {
+    return this.login ?? this.#options.administrator ?? ANONYMOUS_LOGIN;
+  }
+
   /** Sends a GET request to a node. */
   get(id: string, path: string): ReturnType<typeof getOnce> {
     const url = parseNodeUrl(`${this.login ? 'https' : 'http'}://${this.node(id).http}`);
-    return getOnce(url, path, this.login ?? ANONYMOUS_LOGIN, 30_000);
+    return getOnce(url, path, this.#administrator, 30_000);
   }
 
   async fetchJson<Json>(path: string, id = this.running()[0]!.id): Promise<Json> {
-    return (await queryNode(this.node(id).http, path, 30_000, {
-      login: this.login ?? ANONYMOUS_LOGIN,
-    })) as Json;
+    return (await queryNode(this.node(id).http, path, 30_000, { login: this.#administrator })) as Json;
   }
 
   /** The groups as a node sees them now. */
   groups(id: string): Promise<GroupView[]> {
-    return fetchGroups(this.node(id).http, this.login, '?digests=yes');
+    return fetchGroups(this.node(id).http, this.#administrator, '?digests=yes');
   }
 
   /** Returns a hash tag for each group that owns slots, by the group's id. The tags contain `name`. */

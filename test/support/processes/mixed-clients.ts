@@ -1,6 +1,7 @@
 /** Clients of two releases work on one table and one queue, as the instances of an application do during its rolling deploy. */
 import { expect } from 'vitest';
 import { z } from 'zod';
+import { hasErrorCode } from '../../../src/client/bucket/key-errors.js';
 import type { Bucket } from '../../../src/client/index.js';
 import type { Loops } from '../drills/loops.js';
 import { TIMEOUT_MS } from './fleet.js';
@@ -25,7 +26,10 @@ export async function useMixedClients(loops: Loops, earlier: Bucket, next: Bucke
   const sides = [earlier, next].map((bucket, side) => {
     const queue = bucket.queue(NAME, z.int(), { attempts: 1000, backoffMs: 100, leaseMs: 3000 });
     const worker = queue.work(({ value, complete }) => complete((tx) => tx.list(NAME).push(String(value))), {
-      onError: () => undefined,
+      onError: (error) => {
+        // The lease can end during an election.
+        if (!hasErrorCode(error, 'LOCK_LOST')) loops.fail('a worker', error);
+      },
     });
     return { bucket, orders: side === 0 ? earlierOrders : nextOrders, queue, worker };
   });

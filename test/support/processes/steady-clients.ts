@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import {
   credentials,
+  Metadata,
   makeClientConstructor,
   type ServiceDefinition,
   type ServiceError,
@@ -16,6 +17,7 @@ import { Cluster, Redis } from 'ioredis';
 import { expect } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import type { Bucket, connect as Connect } from '../../../src/client/index.js';
+import { ANONYMOUS_LOGIN, type Login, loginHeaders } from '../../../src/client/transport/login.js';
 import { Loops } from '../drills/loops.js';
 import { IS_CAMPAIGN } from '../effort.js';
 import { portOf } from './fleet.js';
@@ -38,9 +40,14 @@ export interface SteadyOptions {
   readonly buckets: readonly string[];
   /** `connect` of the package that the application has. */
   readonly connect: typeof Connect;
+  readonly login?: Pick<Login, 'username' | 'password'>;
 }
 
-type Unary = (request: object, done: (error: unknown, reply: { readonly value: Buffer }) => void) => void;
+type Unary = (
+  request: object,
+  metadata: Metadata,
+  done: (error: unknown, reply: { readonly value: Buffer }) => void,
+) => void;
 
 interface Client {
   /** The client uses these buckets in rotation. */
@@ -65,7 +72,10 @@ export class SteadyClients {
 
   constructor(options: SteadyOptions) {
     this.#options = options;
-    this.#client = options.connect({ nodes: options.nodes.map(({ http }) => `http://${http}`) });
+    this.#client = options.connect({
+      nodes: options.nodes.map(({ http }) => `http://${http}`),
+      ...options.login,
+    });
     for (const bucket of options.buckets) this.#acknowledged.set(bucket, []);
     const clients = { ...this.#ioredis(), 'quoin/client': this.#quoin(), [GRPC]: this.#grpc() };
     for (const [name, client] of Object.entries(clients))
@@ -86,7 +96,8 @@ export class SteadyClients {
   }
 
   #ioredis(): Record<string, Client> {
-    const seeds = this.#options.nodes.map(({ resp }) => ({ host: '127.0.0.1', port: portOf(resp) }));
+    const { nodes, login } = this.#options;
+    const seeds = nodes.map(({ resp }) => ({ host: '127.0.0.1', port: portOf(resp) }));
     const clientOf = (redis: Redis | Cluster): Client => {
       // A connection that breaks is not a failure. A call that fails rejects.
       redis.on('error', () => undefined);
@@ -100,9 +111,9 @@ export class SteadyClients {
     return {
       // This client has one node, and waits for it however slowly a busy machine starts it.
       ioredis: clientOf(
-        new Redis({ ...seeds[0]!, maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS }),
+        new Redis({ ...seeds[0]!, ...login, maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS }),
       ),
-      'ioredis-cluster': clientOf(new Cluster(seeds)),
+      'ioredis-cluster': clientOf(new Cluster(seeds, { redisOptions: { ...login } })),
     };
   }
 
@@ -115,7 +126,8 @@ export class SteadyClients {
   }
 
   #grpc(): Client {
-    const { nodes, buckets } = this.#options;
+    const { nodes, buckets, login = ANONYMOUS_LOGIN } = this.#options;
+    const metadata = Metadata.fromHttp2Headers(loginHeaders(login));
     const definition = loadSync('quoin/v1/kv.proto', { includeDirs: [join(ROOT, 'proto')] });
     const Kv = makeClientConstructor(definition['quoin.v1.KV'] as ServiceDefinition, 'KV');
     const target = `ipv4:${nodes.map(({ grpc }) => grpc).join(',')}`;
@@ -123,8 +135,8 @@ export class SteadyClients {
     this.#closers.push(() => kv.close());
     const call = (method: string, request: object): Promise<{ readonly value: Buffer }> => {
       const send = promisify(kv[method]!.bind(kv) as Unary);
-      return send(request).catch((error: ServiceError) => {
-        if (this.#isKilling && isConnectionLost(error)) return send(request);
+      return send(request, metadata).catch((error: ServiceError) => {
+        if (this.#isKilling && isConnectionLost(error)) return send(request, metadata);
         throw error;
       });
     };

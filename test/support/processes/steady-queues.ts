@@ -24,7 +24,7 @@ export class SteadyQueues {
     });
   }
 
-  /** The keys of the bucket `default` must live together. Each address is `host:port`. */
+  /** The keys of the bucket `default` must live together. Each address is `user:password@host:port`. */
   static async start(
     route: 'node' | 'HAProxy' | 'Sentinel',
     ...addresses: readonly string[]
