@@ -343,7 +343,7 @@ async function raiseLevel(): Promise<void> {
   await install(next, 'n1');
 }
 
-/** The earlier release refuses the directory and the cluster, and changes neither. */
+/** The earlier release refuses the directory, is refused by the cluster, and changes neither. */
 async function tryEarlierRelease(): Promise<void> {
   await stop('n1');
   const { dataDirectory } = fleet.node('n1');
@@ -358,11 +358,16 @@ async function tryEarlierRelease(): Promise<void> {
   };
   const before = await map();
   const empty = `node.dataDir=${join(fleet.directory, 'empty')}`;
-  // A node with an empty directory replies LOADING until it is rejected, so it listens where no Redis client of this test finds it.
+  // A node with an empty directory replies LOADING, so it listens where no Redis client of this test finds it.
   const elsewhere = `listen.resp=127.0.0.2:${portOf(fleet.node('n1').resp)}`;
-  expect(await rejectionOf(start('n1', earlier, '--set', empty, '--set', elsewhere))).toMatch(
-    /^quoin: WRONG_VERSION: the cluster /,
+  const newcomer = start('n1', earlier, '--set', empty, '--set', elsewhere);
+  // It cannot prove the secret, so the members do not tell it their level.
+  await waitFor(
+    'the members to refuse the newcomer',
+    TIMEOUT_MS,
+    () => (newcomer.stdout + newcomer.stderr).includes('another process listens there') || undefined,
   );
+  expect((await fleet.get('n1', '/readyz')).status).toBe(503);
   expect(await map()).toEqual(before);
 }
 
