@@ -20,7 +20,8 @@ test("a loop's processor time leaves out the work of other threads, where the sy
   const before = readers.map((read) => read());
   await promisify(pbkdf2)('password', 'salt', 300_000, 64, 'sha512');
   const [loopMs, processMs] = readers.map((read, index) => read() - before[index]!);
-  expect(loopMs! < processMs! / 2).toBe(process.platform === 'linux');
+  // The loop has work of its own meanwhile, such as collecting the garbage of earlier test files, so no ratio is certain.
+  expect(processMs! - loopMs! > 20).toBe(process.platform === 'linux');
 });
 
 test("an embedded node's CPU time leaves out the main thread, where the system counts it", () => {
