@@ -80,7 +80,7 @@ describe('a snapshot', () => {
     onTestFinished(() => read.mockRestore());
     for (let loops = 1; loops <= 3; loops++) {
       for await (const _ of bucket.snapshot([accounts])) break;
-      await vi.waitFor(() => expect(read.mock.lastCall?.[1].action).toBe('end'));
+      await expect.poll(() => read.mock.lastCall?.[1].action).toBe('end');
     }
     const finish = await begin(bucket.snapshot([accounts]));
     for (const nowMs of [0, LIMITS.maxSnapshotIdleMs + 1])
