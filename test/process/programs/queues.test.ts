@@ -192,9 +192,13 @@ test('a worker that was paused before its start leaves the job to its successor'
   const paused = bucket.queue('q', z.string(), options).work(() => undefined);
   const { transport } = bucket;
   const resume = await new Promise<() => void>((onPause) => {
-    vi.spyOn(transport, 'call').mockImplementationOnce(async (...args) => {
+    const call = transport.call.bind(transport);
+    const spy = vi.spyOn(transport, 'call').mockImplementation(async (...args) => {
+      // A worker first looks for ordered jobs, which is not the start of one.
+      if (String(args[1]).endsWith(':ready')) return await call(...args);
+      spy.mockRestore();
       await new Promise<void>((resolve) => onPause(resolve));
-      return await transport.call(...args);
+      return await call(...args);
     });
   });
   await store.clock.advance(31 * MINUTE_MS);
