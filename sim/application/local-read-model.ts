@@ -17,7 +17,7 @@ export interface ObservedRead {
   readonly floor: number;
   readonly beganMs: number;
   readonly endedMs: number;
-  /** Undefined means that the read found no key. */
+  /** This is undefined if the read found no key. */
   readonly values: ReadonlyMap<string, string | undefined>;
   /** When the reply says that its only record expires. */
   readonly expiresAtMs?: number | undefined;

@@ -93,7 +93,7 @@ export class CollectionWriter {
     this.#onProgress = onProgress;
   }
 
-  /** Of a collection that an earlier run has restored, only the TTLs of fields are written. */
+  /** If an earlier run has restored the collection, this writes only the TTLs of its fields. */
   async write(
     target: Target,
     group: RecordGroup,
