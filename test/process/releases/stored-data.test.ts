@@ -104,10 +104,10 @@ describe.each(RELEASES.filter(({ version }) => IS_CAMPAIGN || !CAMPAIGN_RELEASES
 
         if (!IS_CAMPAIGN) return;
         // The logs now have entries of two releases.
-        const content = await readAllKeys(fleet, manifest);
+        const content = await readAllKeys(fleet, manifest, manifest.content.late);
         await fleet.kill(...NODES);
         await startAll(fleet);
-        expect(await readAllKeys(fleet, manifest)).toEqual(content);
+        expect(await readAllKeys(fleet, manifest, manifest.content.late)).toEqual(content);
       },
     );
 

@@ -58,7 +58,6 @@ export async function expectUser(fleet: Fleet): Promise<void> {
   ]);
 }
 
-/** Resolves when all nodes have stored the highest level. */
 /** No command and no wait is needed for this. */
 export async function expectLowestLevel(fleet: Fleet): Promise<void> {
   await expect
@@ -66,6 +65,7 @@ export async function expectLowestLevel(fleet: Fleet): Promise<void> {
     .toEqual([]);
 }
 
+/** Resolves when all nodes have stored the highest level. */
 export async function raiseLevel(fleet: Fleet): Promise<void> {
   const raise = async (): Promise<true> => {
     const response = await fetch(`http://${fleet.node('n1').http}/v1/cluster/level`, { method: 'POST' });
