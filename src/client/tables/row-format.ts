@@ -292,7 +292,15 @@ export class RowFormat {
   async tryParseWith(input: unknown, field: IndexField, value: unknown): Promise<StoredFields | undefined> {
     const output = await this.tryParse(copyPlainData(field.withValue(input, value)));
     if (output !== undefined || !field.isArray) return output;
-    return await this.tryParse(copyPlainData(field.withValueInAll(input, value)));
+    const repeated = await this.tryParse(copyPlainData(field.withValueInAll(input, value)));
+    if (repeated !== undefined) return repeated;
+    // The elements may have to be distinct. The value can equal only one of them, so one of two positions fits.
+    for (const at of [0, 1]) {
+      const mixed = await this.tryParse(copyPlainData(field.withValueAt(input, at, value)));
+      const read = mixed && field.findAddedValue(mixed, field.withValueAt(input, at, undefined));
+      if (read !== undefined) return field.withValue(mixed, read);
+    }
+    return undefined;
   }
 
   /** Resolves to the schema's output without `upgrade`, or to undefined if the schema rejects the input. */

@@ -276,3 +276,28 @@ test('a lookup converts its value although the schema needs several elements', a
   expect(await countParty('Ada@example.com')).toBe(1);
   expect(await countParty('no address')).toBe(0);
 });
+
+test('a lookup converts its value although the schema needs several distinct elements', async () => {
+  const Thread = z.object({
+    id: z.int(),
+    members: z
+      .array(z.email().toLowerCase().catch('nobody@example.com'))
+      .min(2)
+      .refine((members) => new Set(members).size === members.length)
+      .transform((members) => members.toSorted()),
+  });
+  const threads = bucket.table('threads', Thread, { key, indexes: { byMember: { fields: ['members[]'] } } });
+  await threads.insert({ id: 1, members: ['Ada@example.com', 'Bob@example.com'] });
+  await threads.insert({ id: 2, members: ['Zoe@example.com', 'nobody@example.com'] });
+  const count = (member: string) => threads.index('byMember').count({ where: { 'members[]': member } });
+  for (const name of ['Ada', 'Bob', 'Zoe']) expect(await count(`${name}@example.com`), name).toBe(1);
+  for (const member of ['Cy@example.com', 'no address']) expect(await count(member), member).toBe(0);
+});
+
+test('a lookup of a value that the schema drops does not find an element that the schema adds', async () => {
+  const toTags = (tags: string[]) => [...new Set([...tags.filter((tag) => tag !== ''), 'all'])];
+  const Post = z.object({ id: z.int(), tags: z.array(z.string()).transform(toTags) });
+  const posts = bucket.table('posts', Post, { key, indexes: { byTag: { fields: ['tags[]'] } } });
+  await posts.insert({ id: 1, tags: ['tea'] });
+  expect(await posts.index('byTag').count({ where: { 'tags[]': '' } })).toBe(0);
+});

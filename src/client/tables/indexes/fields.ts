@@ -115,6 +115,25 @@ export class IndexField {
     return setNested(row, this.#outer, changed) as Fields;
   }
 
+  /** Like `withValue`, but only the element at this position gets the value, and the others stay. */
+  withValueAt(row: unknown, at: number, value: unknown): Fields {
+    const [inner, elements] = [this.#inner, getNested(row, this.#outer)];
+    if (inner === undefined || !Array.isArray(elements) || at >= elements.length)
+      return this.withValue(row, value);
+    return setNested(row, this.#outer, elements.with(at, setNested(elements[at], inner, value))) as Fields;
+  }
+
+  /** Returns the one value that `row` has in addition to all those of `others`, if that is all that differs. */
+  findAddedValue(row: object, others: object): unknown {
+    const left = this.listValues(row);
+    for (const other of this.listValues(others).map(toKeyScalar)) {
+      const at = left.findIndex((value) => toKeyScalar(value) === other);
+      if (at < 0) return undefined;
+      left.splice(at, 1);
+    }
+    return left.length === 1 ? left[0] : undefined;
+  }
+
   /** Returns a copy of `row` with the values of `source`. Elements keep their other fields if both arrays have the same length. */
   withValuesFrom(row: Fields, source: object): Fields {
     const [inner, own, wanted] = [this.#inner, getNested(row, this.#outer), getNested(source, this.#outer)];

@@ -121,16 +121,16 @@ export class MissResolver {
     if (output !== undefined && new Set(field.listValues(output).map(toKeyScalar)).size > 1) return undefined;
     if (output === undefined || typeof read !== typeof value || read === value || Number.isNaN(read))
       return undefined;
-    if (await this.#format.hasFallback(field.withValueInAll(row, value), field, output)) return undefined;
-    if (read !== field.getScalar(row)) return read;
+    const input = field.isArray ? row : field.withValue(row, value);
+    if (await this.#format.hasFallback(input, field, output)) return undefined;
+    const holdsRead = (other: object): boolean => field.listValues(other).map(toKeyScalar).includes(read);
+    if (!holdsRead(row)) return read;
     // Either the sample is the wanted row, or the schema computes this field from the sample's others.
     const varied = await Promise.all(
       listVariants(value).map((other) => this.#format.tryParseWith(row, field, other)),
     );
     const accepted = varied.filter((other) => other !== undefined);
-    return accepted.length > 0 && accepted.every((other) => field.getScalar(other) === read)
-      ? undefined
-      : read;
+    return accepted.length > 0 && accepted.every(holdsRead) ? undefined : read;
   }
 
   /** Concurrent misses share a search. One that has begun earlier may have found the table still empty, so it does not count. */
