@@ -229,6 +229,33 @@ describe.each(['together', 'spread'])('with keys %s', (keys) => {
     },
   );
 
+  test.each([0, 3_600_001])(
+    'a resume after %i ms keeps the fields that were written since with the values of the backup',
+    async (pauseMs) => {
+      await interruptLongRestore();
+      cluster.store.nowMs += pauseMs;
+      target('hset', 'large:0', 'expiring', 'saved');
+      target('hdel', 'large:1', 'expiring');
+      target('hset', 'large:1', 'expiring', 'saved');
+      target('hset', 'large:2', 'other', 'newer');
+      await restore();
+      const readTtl = (key: string) => plain(target('httl', key, 'FIELDS', 1, 'expiring'));
+      expect(['large:0', 'large:1'].map(readTtl)).toEqual([[-1], [-1]]);
+      expect(readTtl('large:2')).not.toEqual([-1]);
+    },
+  );
+
+  test("a resume leaves an application's hash alone if all fields of the backup's have expired", async () => {
+    source('hset', 'online', 'ada', 1);
+    source('hexpire', 'online', 60, 'FIELDS', 1, 'ada');
+    file = new BackupWriter(cluster.store, cluster.buckets.get('source')!, false).save(createTestDirectory());
+    cluster.store.nowMs += 60_001;
+    await interrupt();
+    target('hset', 'online', 'ada', 1);
+    await restore();
+    expect(target('hexists', 'online', 'ada')).toBe(1);
+  });
+
   test('a resume with --overwrite brings back deleted keys', async () => {
     expect(target('del', ...(await interruptLongRestore()))).toBe(3);
     await restore({ overwrites: true });

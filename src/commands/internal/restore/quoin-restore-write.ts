@@ -6,7 +6,7 @@
  *   DUMP payload                writes a small collection, as RESTORE does
  *   ELEMENT name value          writes an element of a collection that is not visible yet, as QUOIN.PLACE does
  *   COLLECTION metadata count   makes those elements the value of the key, if all `count` of them have been written
- *   FIELD name hash             sets the expiry time of a hash field, if it has none and its value still has this hash
+ *   FIELD name hash             sets the expiry time of a hash field, if it has none, is as it was restored, and has this hash
  *   DISCARD id                  removes the elements of a collection that was never completed
  *   END                         removes the key, and the fence of the restore
  *
@@ -21,6 +21,7 @@ import {
   type CollectionId,
   ID_BYTES,
   isRestoredId,
+  ownerKey,
   sectionPrefix,
   toPlacedRemovalMarker,
 } from '../../../keyspace/element-keys.js';
@@ -31,10 +32,10 @@ import { decodeMetadata } from '../../../types/collections/stored-value.js';
 import { decodeDump, encodeDump } from '../../../types/dump/dump.js';
 import { estimateDump } from '../../../types/dump/dump-estimate.js';
 import type { DumpedValue } from '../../../types/dump/value-codec.js';
+import { Hash } from '../../../types/hash.js';
 import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../definition.js';
 import { expiryOnOtherClock, PXAT } from '../../expiry-arguments.js';
 import { hpexpireat } from '../../hash/hexpire.js';
-import { hget } from '../../hash/hget.js';
 import { loadValue } from '../../keys/dump-values.js';
 import { restore } from '../../keys/restore.js';
 import { ONE_KEY } from '../../shapes.js';
@@ -134,16 +135,24 @@ function countWrittenElements({ keyspace }: ExecutionContext, key: Buffer, id: C
   return findStart(END_OF_SECTIONS) - findStart(0);
 }
 
+/** Names the owner record of a hash. It is written when the hash appears, so a field with a higher version is an application's. */
+function toOwnerKey({ keyspace }: ExecutionContext, key: Buffer, id: CollectionId): Buffer {
+  return ownerKey((keyspace.keyMapping ?? SPREAD).computeSlot(key), id);
+}
+
 function writeCollection(context: ExecutionContext, write: Write): Reply {
   const { key, terms, expiry, first: stored, second: count } = write;
   const { keyspace } = context;
-  const id = decodeMetadata(stored)!.id!;
+  const metadata = decodeMetadata(stored)!;
+  const id = metadata.id!;
   const heldId = findId(context, key);
   if (heldId?.equals(id) === true) return OK;
   if (terms.overwrites || keyspace.find(key) === undefined) {
     // A pipeline goes on after a rejected element. The others stay, because the pipeline may be sent again.
     if (countWrittenElements(context, key, id) !== parseCount(count)) return ELEMENTS_MISSING;
     if (terms.overwrites) keyspace.remove(key);
+    const hasFieldTtls = metadata.type === 'hash' && metadata.id !== undefined && metadata.details.length > 0;
+    if (hasFieldTtls) keyspace.openElements?.()?.write(toOwnerKey(context, key, id), key, 0);
     return quoinPlace.execute(context, [key, NOTHING, stored, expiry]);
   }
   discard(context, key, id);
@@ -154,10 +163,15 @@ function writeCollection(context: ExecutionContext, write: Write): Reply {
 }
 
 function expireField(context: ExecutionContext, { key, expiry, first: field, second: hash }: Write): Reply {
-  const held = context.keyspace.find(key);
-  if (held === undefined || decodeMetadata(held.value)?.type !== 'hash') return OK;
-  const value = hget.execute(context, [key, field]);
-  if (!Buffer.isBuffer(value) || hash32(value) >>> 0 !== parseCount(hash)) return OK;
+  const { keyspace } = context;
+  const held = keyspace.find(key);
+  const metadata = held && decodeMetadata(held.value);
+  if (metadata?.type !== 'hash' || metadata.id === undefined || !isRestoredId(metadata.id)) return OK;
+  const record = Hash.find(keyspace, key)?.get(field);
+  if (record === undefined || hash32(record.value) >>> 0 !== parseCount(hash)) return OK;
+  // A restore below level 6 has written no owner record, so there only the value shows a later write.
+  const owner = keyspace.openElements?.()?.read(toOwnerKey(context, key, metadata.id));
+  if (owner !== undefined && record.version > owner.version) return OK;
   const reply = hpexpireat.execute(context, [key, expiry, ...ONE_FIELD_WITHOUT_EXPIRY, field]);
   return reply instanceof ErrorReply ? reply : OK;
 }
