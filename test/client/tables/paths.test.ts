@@ -301,3 +301,20 @@ test('a lookup of a value that the schema drops does not find an element that th
   await posts.insert({ id: 1, tags: ['tea'] });
   expect(await posts.index('byTag').count({ where: { 'tags[]': '' } })).toBe(0);
 });
+
+test('a dropped value does not stand for an element that the schema adds to several distinct ones', async () => {
+  const members = z
+    .array(z.string().toLowerCase())
+    .min(2)
+    .refine((names) => new Set(names).size === names.length);
+  const Chat = z.object({ id: z.int(), owner: z.string(), members }).transform((chat) => ({
+    ...chat,
+    members: [...new Set([chat.owner, ...chat.members.filter((name) => name !== '')])],
+  }));
+  const chats = bucket.table('chats', Chat, { key, indexes: { byMember: { fields: ['members[]'] } } });
+  await chats.insert({ id: 1, owner: 'ada', members: ['ada', 'Bob'] });
+  const byMember = chats.index('byMember');
+  await byMember.clear({ where: { 'members[]': '' } });
+  expect(await chats.count()).toBe(1);
+  expect(await byMember.count({ where: { 'members[]': 'Bob' } })).toBe(1);
+});

@@ -125,12 +125,20 @@ export class MissResolver {
     if (await this.#format.hasFallback(input, field, output)) return undefined;
     const holdsRead = (other: object): boolean => field.listValues(other).map(toKeyScalar).includes(read);
     if (!holdsRead(row)) return read;
+    const alwaysHolds = async (parse: (other: KeyPart) => Promise<object | undefined>): Promise<boolean> => {
+      const varied = await Promise.all(listVariants(value).map(parse));
+      const accepted = varied.filter((other) => other !== undefined);
+      return accepted.length > 0 && accepted.every(holdsRead);
+    };
     // Either the sample is the wanted row, or the schema computes this field from the sample's others.
-    const varied = await Promise.all(
-      listVariants(value).map((other) => this.#format.tryParseWith(row, field, other)),
-    );
-    const accepted = varied.filter((other) => other !== undefined);
-    return accepted.length > 0 && accepted.every(holdsRead) ? undefined : read;
+    if (await alwaysHolds((other) => this.#format.tryParseWith(row, field, other))) return undefined;
+    // The schema may also have dropped the value, and put back the element that it has replaced.
+    const isPutBack =
+      field.isArray &&
+      (await alwaysHolds((other) =>
+        this.#format.tryParse(field.withValueReplaced(parseStoredFields(sample), read, other)),
+      ));
+    return isPutBack ? undefined : read;
   }
 
   /** Concurrent misses share a search. One that has begun earlier may have found the table still empty, so it does not count. */
