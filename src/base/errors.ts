@@ -609,9 +609,14 @@ export class QuoinError extends Error {
 const ERROR_BRAND = Symbol.for('quoin.error');
 Object.defineProperty(QuoinError.prototype, ERROR_BRAND, { value: true });
 
+/** Jest runs an application in a realm of its own, where the errors of Node.js are no instances of `Error`. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Error.isError(value);
+}
+
 /** Converts a thrown value to an `Error`. */
 export function asError(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(String(thrown));
+  return isError(thrown) ? thrown : new Error(String(thrown));
 }
 
 /** A broken invariant. It stops the replica that noticed it, before wrong data can spread. The checks stay on in production. */

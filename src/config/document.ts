@@ -19,7 +19,7 @@ import {
   visit,
   type YAMLMap,
 } from 'yaml';
-import { QuoinError } from '../base/errors.js';
+import { isError, QuoinError } from '../base/errors.js';
 
 const AS_WRITTEN = { schema: 'failsafe', prettyErrors: false, merge: true } as const;
 
@@ -112,7 +112,7 @@ export class ConfigurationSource {
     try {
       this.#value = document.toJS() ?? {};
     } catch (cause) {
-      const reason = cause instanceof Error ? cause.message : String(cause);
+      const reason = isError(cause) ? cause.message : String(cause);
       throw new QuoinError('CONFIG_INVALID', `${fileName}: ${firstLine(reason)}`, { cause });
     }
   }
@@ -169,7 +169,7 @@ export class ConfigurationSource {
       if (document.errors[0] !== undefined) throw document.errors[0];
       value = document.toJS() ?? '';
     } catch (cause) {
-      const reason = cause instanceof Error ? firstLine(cause.message) : String(cause);
+      const reason = isError(cause) ? firstLine(cause.message) : String(cause);
       throw new QuoinError('CONFIG_INVALID', `--set ${key}: the value is not valid YAML: ${reason}`, {
         cause,
       });

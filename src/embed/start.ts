@@ -1,6 +1,6 @@
 /** The embedding API for one node: its options, which are the keys of the configuration file, and its start. */
 import { relative, resolve } from 'node:path';
-import { QuoinError } from '../base/errors.js';
+import { isError, QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { splitAddress } from '../base/network/address.js';
 import type { NodeConfiguration } from '../config/types.js';
@@ -49,7 +49,7 @@ export async function toNodeConfiguration(
     // Converts the options to the content of a file: members that are undefined are left out.
     plain = JSON.parse(JSON.stringify(keys)) as typeof plain;
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = isError(cause) ? cause.message : String(cause);
     throw new QuoinError('CONFIG_INVALID', `${origin}: the options are not plain data: ${reason}`, { cause });
   }
   if (options.log?.format !== undefined)

@@ -1,4 +1,5 @@
 /** Sends a node's log lines to the application's logger. */
+import { isError } from '../base/errors.js';
 import type { LogFields, Logger } from '../base/logger.js';
 import type { LogLevel } from '../config/types.js';
 import type { LogMethod } from './protocol.js';
@@ -31,5 +32,5 @@ export function workerLogger(lowest: LogLevel, sink: LogSink): Logger {
 
 function formatField(value: object | null): string | null {
   if (value === null) return null;
-  return value instanceof Error ? value.message : (JSON.stringify(value) ?? typeof value);
+  return isError(value) ? value.message : (JSON.stringify(value) ?? typeof value);
 }

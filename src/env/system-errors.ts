@@ -2,7 +2,7 @@
  * Classifies the operating system's errors for file operations. Each library reports them differently: Node.js by name, or by
  * number where it has no name (EDQUOT); LMDB by number; RocksDB with the system's message.
  */
-import { type ErrorCode, QuoinError } from '../base/errors.js';
+import { type ErrorCode, isError, QuoinError } from '../base/errors.js';
 import { listNativeErrorNumbers } from './real/platform/system.js';
 
 export interface SystemError {
@@ -77,7 +77,7 @@ const SYSTEM_ERRORS: readonly SystemError[] = [
 
 /** The entry for an error of Node.js's file functions or of LMDB; undefined when the table has none. */
 export function findSystemError(error: unknown): SystemError | undefined {
-  if (!(error instanceof Error)) return undefined;
+  if (!isError(error)) return undefined;
   const code = 'code' in error ? error.code : undefined;
   // Node.js negates the number.
   const number = 'errno' in error && typeof error.errno === 'number' ? -error.errno : code;
@@ -97,7 +97,7 @@ export function findSystemErrorByText(message: string): SystemError | undefined 
  * Node.js for a thread that cannot start, pass on nothing else.
  */
 export function findRootSystemError(error: unknown): SystemError | undefined {
-  if (!(error instanceof Error)) return undefined;
+  if (!isError(error)) return undefined;
   const found = findSystemError(error);
   if (found !== undefined || error.cause !== undefined) return found ?? findRootSystemError(error.cause);
   return error instanceof QuoinError ? undefined : findSystemErrorByText(error.message);

@@ -11,7 +11,7 @@ import { createHash, createPrivateKey, createPublicKey, type KeyObject, X509Cert
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { QuoinError } from '../base/errors.js';
+import { isError, QuoinError } from '../base/errors.js';
 import { normalizeHost } from '../base/network/address.js';
 import {
   makeOwnedDirectory,
@@ -91,7 +91,7 @@ export class Authority {
       this.#issuer = { name, key };
       this.#clusterName = name.slice(AUTHORITY_NAME.length);
     } catch (cause) {
-      const reason = cause instanceof Error ? cause.message : String(cause);
+      const reason = isError(cause) ? cause.message : String(cause);
       throw new QuoinError('CONFIG_INVALID', `${directory} is not the directory of an authority: ${reason}`, {
         cause,
         remedy: 'Name the directory `authority` that quoin init has made.',

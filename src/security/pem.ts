@@ -6,7 +6,7 @@
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { decodeLoosely } from '../base/encoding/text.js';
-import { QuoinError } from '../base/errors.js';
+import { isError, QuoinError } from '../base/errors.js';
 import { readWholeFile } from '../env/real/platform/busy-files.js';
 
 /** A file that the configuration names. */
@@ -29,7 +29,7 @@ export function invalidFileError({ setting, path }: NamedFile, problem: string, 
 }
 
 function getErrorMessage(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isError(error) ? error.message : String(error);
 }
 
 function readPemBlocks(file: NamedFile): readonly Block[] {

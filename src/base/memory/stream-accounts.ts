@@ -3,7 +3,9 @@
  *
  * Invariant: a stream passes on at most `LIMITS.socketStepBytes` of a buffer at a time, whatever the library gives it.
  */
+
 import type { Writable } from 'node:stream';
+import { isError } from '../errors.js';
 import { LIMITS } from '../limits.js';
 import { formatAddress } from '../network/address.js';
 import { ByteQueue } from './byte-queue.js';
@@ -89,7 +91,7 @@ export class StreamAccount {
       const step = queue.shift(LIMITS.socketStepBytes);
       // Node.js passes this encoding with a buffer, although its types do not list it.
       const error = await new Promise((resolve) => this.#write(step, 'buffer' as BufferEncoding, resolve));
-      if (error instanceof Error) return error;
+      if (isError(error)) return error;
       this.lastStep = ++stepCount;
     }
     return undefined;

@@ -2,16 +2,16 @@
  * Makes servers listen at a configured address. `localhost` means every address that the system knows by that name: a client may
  * try 127.0.0.1 or ::1 first, and Node.js by itself would listen at only one of them.
  */
+
 import { lookup } from 'node:dns/promises';
 import type { AddressInfo, ListenOptions, Server } from 'node:net';
+import { isError } from '../errors.js';
 import { formatAddress, type HostAndPort } from './address.js';
 
 /** True when this machine does not have the address. The system's tables list ::1 on machines without IPv6 too. */
 function isAddressUnavailable(error: unknown): boolean {
   return (
-    error instanceof Error &&
-    'code' in error &&
-    (error.code === 'EADDRNOTAVAIL' || error.code === 'EAFNOSUPPORT')
+    isError(error) && 'code' in error && (error.code === 'EADDRNOTAVAIL' || error.code === 'EAFNOSUPPORT')
   );
 }
 
@@ -99,7 +99,7 @@ export async function listenOnOtherAddresses(
  * '' if the configured address already identifies it.
  */
 export function formatTakenHost(address: string, error: unknown): string {
-  if (!(error instanceof Error && 'address' in error && typeof error.address === 'string')) return '';
+  if (!(isError(error) && 'address' in error && typeof error.address === 'string')) return '';
   return address.startsWith('localhost:') ? ` (${error.address})` : '';
 }
 

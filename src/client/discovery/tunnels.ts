@@ -1,4 +1,5 @@
 /** Detects that the loopback addresses of a cluster are those of another machine or container. */
+import { isError } from '../../base/errors.js';
 import { isLoopbackHost, splitAddress } from '../../base/network/address.js';
 import type { Login } from '../transport/login.js';
 import { type FoundNode, queryNode } from '../transport/single-request.js';
@@ -10,7 +11,7 @@ const PROBE_TIMEOUT_MS = 2000;
 const FOREIGN_CODES = /NOT_AUTHENTICATED|SELF_SIGNED|SIGNATURE|EPROTO|WRONG_VERSION_NUMBER/;
 
 function isForeignRejection(error: unknown): boolean {
-  if (!(error instanceof Error)) return false;
+  if (!isError(error)) return false;
   return ('code' in error && FOREIGN_CODES.test(String(error.code))) || isForeignRejection(error.cause);
 }
 

@@ -1,4 +1,5 @@
 /** Turns whatever a handler has thrown into bounded text. Nothing here throws, since the job would then keep its lease. */
+import { isError } from '../../base/errors.js';
 import type { JobFailure } from '../../base/job-record.js';
 
 export const MAX_ERROR_LENGTH = 1000;
@@ -25,7 +26,7 @@ function tryReading<Result>(read: () => Result): Result | undefined {
 /** Returns empty text if there is no message. */
 function readMessage(thrown: unknown): string {
   const text = tryReading(() => {
-    const printed = thrown instanceof Error ? undefined : tryReading(() => String(thrown));
+    const printed = isError(thrown) ? undefined : tryReading(() => String(thrown));
     if (!isObject(thrown)) return printed;
     if (typeof thrown.message === 'string') return thrown.message;
     return printed?.includes('[object ') === false ? printed : undefined;
@@ -37,7 +38,7 @@ function readMessage(thrown: unknown): string {
 function summarizeError(thrown: unknown): string {
   const message = readMessage(thrown);
   if (!isObject(thrown)) return message || 'empty text';
-  const ownFields = message === '' && !(thrown instanceof Error) ? Object.keys(thrown) : [];
+  const ownFields = message === '' && !isError(thrown) ? Object.keys(thrown) : [];
   const codes = [...new Set([...CODE_FIELDS, ...ownFields.slice(0, MAX_PLAIN_FIELDS)])].flatMap((field) => {
     const value = thrown[field];
     return value !== '' && ['string', 'number', 'boolean', 'bigint'].includes(typeof value)
@@ -79,7 +80,7 @@ export function describeJobFailure(thrown: unknown): JobFailure {
 /** Returns what `onError` receives. */
 export function toReportedError(thrown: unknown): Error {
   return (
-    tryReading(() => (thrown instanceof Error ? thrown : undefined)) ??
+    tryReading(() => (isError(thrown) ? thrown : undefined)) ??
     new Error(typeof thrown === 'string' ? thrown : describeJobFailure(thrown).error, { cause: thrown })
   );
 }

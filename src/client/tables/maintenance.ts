@@ -10,7 +10,7 @@
  * - an index is marked as having its rows with null only after a walk that began when writers already added them;
  * - the catalog is deleted only by a commit that finds no rows.
  */
-import { invariant, QuoinError } from '../../base/errors.js';
+import { invariant, isError, QuoinError } from '../../base/errors.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { InvalidValues } from '../json/invalid-values.js';
@@ -246,7 +246,7 @@ async function rewriteRows(table: TableParts, options: ChangeOptions): Promise<n
     (writer, rows) => writer.rewrite(rows),
     async (outcomes) => {
       for (const outcome of outcomes.values()) {
-        if (outcome instanceof Error) await invalid.add(outcome);
+        if (isError(outcome)) await invalid.add(outcome);
         else changedRows += Number(outcome.isChanged);
       }
     },

@@ -3,7 +3,7 @@
  *
  * Invariant: a row that cannot be migrated keeps its mark, and holds back no other row.
  */
-import { asError, QuoinError } from '../../base/errors.js';
+import { asError, isError, QuoinError } from '../../base/errors.js';
 import type { KeyedEntry } from '../bucket/bucket.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
@@ -81,7 +81,7 @@ export class MarkRepair {
         (writer, rows) => writer.rewrite(rows, true),
         (outcomes) => {
           for (const [id, outcome] of outcomes)
-            if (outcome instanceof Error) failures.set(id, outcome);
+            if (isError(outcome)) failures.set(id, outcome);
             else this.changedRows += Number(outcome.isChanged);
         },
       );

@@ -5,7 +5,7 @@
  * recognizes it by its idempotency key (`requestId`), or the write is idempotent. A write that is abandoned while one of its attempts
  * may have taken effect fails with OUTCOME_UNKNOWN, whatever the last node responded.
  */
-import { type ErrorCode, QuoinError } from '../../base/errors.js';
+import { type ErrorCode, isError, QuoinError } from '../../base/errors.js';
 import { SOCKET_ADDRESS } from '../../base/network/socket-address.js';
 import type { NodeAddress } from '../discovery/node-selector.js';
 import type { HttpRequest } from './http-exchange.js';
@@ -124,7 +124,7 @@ export class Attempts {
   findLostDirectory(node: NodeAddress): QuoinError | undefined {
     if (!node.url.includes(SOCKET_ADDRESS)) return undefined;
     const { last, ambiguousFailure } = this;
-    for (let cause: unknown = last; cause instanceof Error; cause = cause.cause)
+    for (let cause: unknown = last; isError(cause); cause = cause.cause)
       if (cause instanceof QuoinError && cause.code === 'DIRECTORY_LOST')
         return ambiguousFailure === undefined || ambiguousFailure === cause
           ? cause

@@ -4,7 +4,7 @@
  * have reached the node.
  */
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { asError, QuoinError } from '../../base/errors.js';
+import { asError, isError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { SHARED_PORT_HEADER } from '../../base/network/shared-port.js';
 import type { SocketRoute } from '../../base/network/socket-address.js';
@@ -64,7 +64,7 @@ export class NoResponseError extends Error {
 /** Returns the error for an unanswered request that had no effect or was a read. */
 export function unreachable(node: NodeAddress, error: NoResponseError): QuoinError {
   const { cause } = error;
-  const remedy = cause instanceof QuoinError ? cause.remedy : cause instanceof Error && tlsRemedy(cause);
+  const remedy = cause instanceof QuoinError ? cause.remedy : isError(cause) && tlsRemedy(cause);
   const options = { cause: error, remedy: remedy || undefined };
   return new QuoinError('UNREACHABLE', `${node.url}: ${error.message}`, options);
 }
@@ -127,7 +127,7 @@ async function sendWithFetch(
     const received = Buffer.from(await response.arrayBuffer());
     return { status: response.status, headers: Object.fromEntries(response.headers), body: received };
   } catch (error) {
-    throw new NoResponseError(error instanceof Error ? connectionProblem(error) : String(error), true, error);
+    throw new NoResponseError(isError(error) ? connectionProblem(error) : String(error), true, error);
   } finally {
     cancelTimer?.();
     unlink();

@@ -5,7 +5,7 @@
  * all copies of itself. The client looks there instead of importing the package. So nothing is loaded, bundlers have nothing to
  * resolve, and without a provider a call costs one lookup of that symbol.
  */
-import { QuoinError } from '../../base/errors.js';
+import { isError, QuoinError } from '../../base/errors.js';
 import type { ClientCall } from '../calls/call.js';
 
 /** The parts of OpenTelemetry's API, version 1, that are used here. */
@@ -74,6 +74,6 @@ function noteFailure(span: Span, error: unknown): void {
     if (error.code === 'CONDITION_FAILED') return;
     span.setAttribute('db.response.status_code', error.code);
     span.setAttribute('error.type', error.code);
-  } else span.setAttribute('error.type', error instanceof Error ? error.name : typeof error);
-  span.setStatus({ code: ERROR, message: error instanceof Error ? error.message : String(error) });
+  } else span.setAttribute('error.type', isError(error) ? error.name : typeof error);
+  span.setStatus({ code: ERROR, message: isError(error) ? error.message : String(error) });
 }

@@ -8,7 +8,7 @@
  * - only the store that was opened is served. One that is put back is accepted again, unless the program has called `open` meanwhile.
  */
 import { connect, type Socket } from 'node:net';
-import { asError, QuoinError } from '../../base/errors.js';
+import { asError, isError, QuoinError } from '../../base/errors.js';
 import type { SocketRoute } from '../../base/network/socket-address.js';
 import { hasErrorCode } from '../../client/bucket/key-errors.js';
 import { warn } from '../../client/known-options.js';
@@ -233,7 +233,7 @@ export class Attachment implements OpenHandle {
     const { signal } = this.#closing;
     if (signal.aborted) return signal.reason as Error;
     const socket = await ping(this.#endpoint.route, this.#options.timeoutMs, signal);
-    if (socket instanceof Error) return socket;
+    if (isError(socket)) return socket;
     if (this.#options.holdsProcess === false) socket.unref();
     socket.once('close', () => {
       if (!signal.aborted) void this.#replaceOwner();

@@ -1,5 +1,5 @@
 /** Turns errors of the file system into Quoin's errors, which name path and cause. */
-import { QuoinError } from '../../base/errors.js';
+import { isError, QuoinError } from '../../base/errors.js';
 import { findSystemError, SyncError } from '../system-errors.js';
 
 /** The system's error code ('ENOENT', ...), or '' when the error has none. */
@@ -12,7 +12,7 @@ export function systemCode(error: unknown): string {
 export function diskError(error: unknown, action: string, path: string): QuoinError {
   if (error instanceof QuoinError) return error;
   const found = findSystemError(error);
-  const reason = found?.reason ?? (error instanceof Error ? error.message : String(error));
+  const reason = found?.reason ?? (isError(error) ? error.message : String(error));
   const name = found?.name ?? systemCode(error);
   const code = found?.code ?? 'DISK_FAILED';
   const suffix = code === 'DISK_FULL' || name === '' ? '' : ` (${name})`;

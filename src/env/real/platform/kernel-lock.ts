@@ -10,8 +10,10 @@
  * Windows can only open a file without sharing it. The system removes that file with its handle, so that no virus scanner or copying
  * tool finds it in an idle directory.
  */
+
 import { spawnSync } from 'node:child_process';
 import { closeSync, constants, openSync, statSync } from 'node:fs';
+import { isError } from '../../../base/errors.js';
 import { diskError, systemCode } from '../disk-errors.js';
 import { retryWhileBusy } from './busy-files.js';
 import { isWindows } from './system.js';
@@ -96,7 +98,7 @@ function lockByCommand(directory: string): KernelLock {
     return { state: 'unavailable', reason: outcome.reason };
   } catch (error) {
     // Node.js's permission model refuses child processes.
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = isError(error) ? error.message : String(error);
     return { state: 'unavailable', reason: `the command flock cannot be run (${reason})` };
   } finally {
     if (!keeps) closeSync(descriptor);
