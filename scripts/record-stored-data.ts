@@ -11,10 +11,12 @@ import { basename, join, resolve } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { type Release, readRelease, unpackRelease, type Version } from '../bench/support/releases.js';
 import { Fleet } from '../test/support/processes/fleet.js';
+import { recordLoneNode } from '../test/support/stored/lone-node.js';
 import { recordCluster } from '../test/support/stored/record.js';
 import {
   containsText,
   findRecording,
+  hasFeature,
   listTopologies,
   type Topology,
 } from '../test/support/stored/recording.js';
@@ -29,10 +31,12 @@ const COMPRESSION = {
   [constants.BROTLI_PARAM_QUALITY]: 9,
 };
 
-async function recordTopology(release: Release, topology: Topology, folder: string): Promise<void> {
-  const fleet = await Fleet.prepare({ host: HOST });
+async function recordPart(release: Release, part: Topology | 'lone', folder: string): Promise<void> {
+  const fleet = await Fleet.prepare({ host: HOST, nodes: part === 'lone' ? 1 : 3 });
   try {
-    const manifest = await recordCluster(fleet, topology, release);
+    const manifest = await (part === 'lone'
+      ? recordLoneNode(fleet, release)
+      : recordCluster(fleet, part, release));
     cpSync(fleet.directory, folder, { recursive: true, filter: (path) => !OMITTED.test(basename(path)) });
     writeFileSync(join(folder, 'manifest.json'), JSON.stringify(manifest, undefined, 1));
     ok(!containsText(folder, fleet.directory), 'a file names the directory of the recording');
@@ -53,9 +57,12 @@ try {
       ? unpackRelease(version as Version, join(directory, 'release'))
       : readRelease(resolve(checkout));
   ok(release.version === version, `the folder has version ${release.version}`);
-  const topologies = listTopologies(version);
-  for (const topology of topologies) await recordTopology(release, topology, join(directory, topology));
-  const archive = execFileSync('tar', [...TAR, '--directory', directory, ...topologies], {
+  const parts = [
+    ...listTopologies(version),
+    ...(hasFeature(version, 'freed logs') ? (['lone'] as const) : []),
+  ];
+  for (const part of parts) await recordPart(release, part, join(directory, part));
+  const archive = execFileSync('tar', [...TAR, '--directory', directory, ...parts], {
     maxBuffer: Infinity,
   });
   const recording = brotliCompressSync(archive, { params: COMPRESSION });

@@ -1,6 +1,7 @@
 /** Records a run of all commands at the highest level (`recorded-run.ts`). `npm run levels:record` calls it when that level is released. */
 import { fileURLToPath } from 'node:url';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
+import { LIMITS } from '../../src/base/limits.js';
 import { checkArity } from '../../src/commands/arity.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../src/commands/command-keys.js';
 import type { CommandDefinition } from '../../src/commands/definition.js';
@@ -10,13 +11,15 @@ import { PLACES } from '../commands/differential/geo.js';
 import { SORTED_DATA } from '../commands/differential/sort.js';
 import { DUMPS } from '../commands/differential/strings.js';
 import { WAITING_MAKERS } from '../commands/differential/waiting.js';
-import { generator, one, several } from '../commands/differential/words.js';
+import { generator, type Makers, one, several } from '../commands/differential/words.js';
 import { bucketOf, bytes, command, type Word } from '../support/nodes/test-machine.js';
 import { TrialMachine } from '../support/nodes/trial-machine.js';
 import { createMakers, FAMILIES } from './makers.js';
 import { applyStep, HASH_TAG, type RecordedStep, TOGETHER_SLOT, writeRun } from './recorded-run.js';
+import { createRestoreMakers, TABLE_MAKERS } from './related-makers.js';
 
 const ENTRIES_PER_PHASE = 120;
+const SWEEPS_PER_HOUR = 8;
 const SESSION = '0123456789abcdef';
 const GENERIC = ['del', 'rename', 'copy', 'expire', 'dump', 'restore', 'quoin.eval', 'quoin.exec'];
 const TRIED = ['quoin.eval', 'quoin.eval', 'quoin.exec', 'set'];
@@ -132,6 +135,34 @@ function runQueue(): void {
   }
 }
 
+/** Runs commands whose arguments must fit each other. The `frequent` ones come more often. */
+function runRelated(bucketId: number, related: Makers, frequent: readonly string[]): void {
+  for (let entry = 0; entry < ENTRIES_PER_PHASE; entry++) {
+    if (pick(10) === 0) removeExpired();
+    for (let left = pick(16); left > 0; left--) {
+      const name = one(pick, [...Object.keys(related), ...frequent]);
+      if (name !== 'flushdb' || pick(6) === 0) addClientCommand(bucketId, name, related[name]!(pick));
+    }
+    applyEntry();
+  }
+}
+
+/** Sessions pause until they are forgotten, and return with a retry or a new write. The last pause outlasts even their records. */
+function runIdleSessions(): void {
+  const sessions = ['1', '2', '3'].map((digit) => ({ session: digit.repeat(SESSION.length), sequence: 1 }));
+  for (const idleHours of [0, 2, 0, 2, 2, 0, 26]) {
+    for (let sweep = 0; sweep < idleHours * SWEEPS_PER_HOUR; sweep++) {
+      test.nowMs += LIMITS.sessionIdleMs / SWEEPS_PER_HOUR;
+      applyEntry();
+    }
+    for (const [at, client] of sessions.entries()) {
+      client.sequence += at;
+      test.builder.add({ ...client, acknowledgedBelow: 0 }, 0, command('incr'), [bytes('writes')]);
+    }
+    applyEntry();
+  }
+}
+
 for (const bucket of [{ ...bucketOf(0), slot: TOGETHER_SLOT }, bucketOf(1, 20_000)])
   test.builder.addControl(bucket.id, command('quoin.open-bucket'), [encodeBucket(bucket)]);
 applyEntry();
@@ -149,6 +180,10 @@ const PHASES = [
 ];
 for (const bucketId of [0, 1]) for (const phase of PHASES) runPhase(bucketId, phase);
 runQueue();
+runRelated(0, TABLE_MAKERS, ['set']);
+const RESTORE_WRITES = Array.from({ length: 8 }, () => 'quoin.restorewrite');
+for (const bucketId of [0, 1]) runRelated(bucketId, createRestoreMakers(test), RESTORE_WRITES);
+runIdleSessions();
 const path = fileURLToPath(new URL(`level-${HIGHEST_LEVEL}-run.br`, import.meta.url));
 writeRun(path, steps);
 process.stdout.write(`${path}\n`);

@@ -5,10 +5,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { LAST_RELEASE } from '../../../bench/support/releases.js';
 import { quoin } from '../../cli/memory-io.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import {
+  expectAppliedEntries,
   expectEqualReplicas,
   expectKeys,
   expectLowestLevel,
@@ -16,13 +18,20 @@ import {
   expectNewWrites,
   expectPendingWrites,
   expectStructures,
+  expectUnfinishedRestore,
   expectUser,
   raiseLevel,
   readAllKeys,
 } from '../../support/stored/expectations.js';
 import { assertKilledState } from '../../support/stored/killed-state.js';
-import { hasFeature, listTopologies, unpackRecording } from '../../support/stored/recording.js';
-import { configure, isEventual, NODES } from '../../support/stored/stored-cluster.js';
+import { assertFreedLog, configureLoneNode } from '../../support/stored/lone-node.js';
+import {
+  hasFeature,
+  listTopologies,
+  type Topology,
+  unpackRecording,
+} from '../../support/stored/recording.js';
+import { configure, hasAppliedEntries, isEventual, NODES } from '../../support/stored/stored-cluster.js';
 import { createTestDirectory } from '../../support/test-directory.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -44,10 +53,17 @@ const RELEASES = [
 /** These have the format and the level of 0.9. */
 const CAMPAIGN_RELEASES = ['0.7.0', '0.8.0'];
 
-/** Outside a campaign, each earlier release has one topology, and they take them in rotation. */
-function chooseTopologies<Topology>(version: string, all: readonly Topology[]): readonly Topology[] {
-  const position = RELEASES.findIndex((release) => release.version === version);
-  return IS_CAMPAIGN || position === RELEASES.length - 1 ? all : [all[position % all.length]!];
+const findPosition = (version: string): number =>
+  RELEASES.findIndex((release) => release.version === version);
+
+/**
+ * Outside a campaign, only the release from which users come has all topologies. The earlier ones take one in rotation.
+ * A later one is this build itself, so it takes the quickest.
+ */
+function chooseTopologies(version: string): readonly Topology[] {
+  const [all, position] = [listTopologies(version), findPosition(version)];
+  if (IS_CAMPAIGN || version === LAST_RELEASE) return all;
+  return position > findPosition(LAST_RELEASE) ? ['ring'] : [all[position % all.length]!];
 }
 
 async function prepareFleet(nodes: number): Promise<Fleet> {
@@ -77,7 +93,7 @@ async function startAll(fleet: Fleet): Promise<void> {
 describe.each(RELEASES.filter(({ version }) => IS_CAMPAIGN || !CAMPAIGN_RELEASES.includes(version)))(
   'release $version',
   ({ version, format, level }) => {
-    test.each(chooseTopologies(version, listTopologies(version)))(
+    test.each(chooseTopologies(version))(
       'the killed nodes of the topology %s keep all data, decide their uncommitted entries, and resume their migration',
       async (topology) => {
         const fleet = await prepareFleet(NODES.length);
@@ -96,6 +112,9 @@ describe.each(RELEASES.filter(({ version }) => IS_CAMPAIGN || !CAMPAIGN_RELEASES
         await expectKeys(fleet, manifest);
         await expectPendingWrites(fleet, manifest);
         if (hasFeature(version, 'users')) await expectUser(fleet);
+        if (hasAppliedEntries(manifest)) await expectAppliedEntries(fleet);
+        if (topology === 'managed' && hasFeature(version, 'restore runs'))
+          await expectUnfinishedRestore(fleet, manifest);
         if (topology === 'managed' && hasFeature(version, 'tables'))
           await expectStructures(fleet, version, ['early', 'late']);
         await raiseLevel(fleet);
@@ -110,6 +129,17 @@ describe.each(RELEASES.filter(({ version }) => IS_CAMPAIGN || !CAMPAIGN_RELEASES
         expect(await readAllKeys(fleet, manifest, manifest.content.late)).toEqual(content);
       },
     );
+
+    if (hasFeature(version, 'freed logs'))
+      test('a lone node that has freed its log keeps all data, and takes new writes', async () => {
+        const fleet = await prepareFleet(1);
+        const manifest = unpackRecording(version, 'lone', fleet.directory);
+        assertFreedLog(fleet);
+        configureLoneNode(fleet, manifest.buckets);
+        await startAll(fleet);
+        await expectKeys(fleet, manifest);
+        await expectNewWrites(fleet, manifest);
+      });
 
     if (hasFeature(version, 'backups'))
       test('a backup and an archive are restored with all keys, also to a point in time', async () => {

@@ -1,9 +1,11 @@
 /** What holds when this build has opened what a release has stored. */
+import { join } from 'node:path';
 import { expect } from 'vitest';
-import { z } from 'zod';
 import { waitFor } from '../../../bench/support/wait.js';
 import { getLevel, HIGHEST_LEVEL, LOWEST_LEVEL } from '../../../src/base/levels.js';
-import { type Bucket, connect } from '../../../src/client/index.js';
+import { RESTORE_FENCE_KEY } from '../../../src/base/restore-mark.js';
+import { type Bucket, connect, isNull } from '../../../src/client/index.js';
+import { quoin } from '../../cli/memory-io.js';
 import { IS_CAMPAIGN } from '../effort.js';
 import { type Fleet, TIMEOUT_MS } from '../processes/fleet.js';
 import { readContent, readVersions, withRedis } from './keys.js';
@@ -14,10 +16,19 @@ import {
   PENDING_BUCKET,
   type PendingWrite,
   type Phase,
+  REMOVED_ENTRY,
+  RESTORED_BUCKET,
   USER,
 } from './recording.js';
 import { isEventual, isMigrating, listBucketNames, NODES, readStoredMap } from './stored-cluster.js';
-import { GUESTS, openMigratedGuests, openStructures } from './structures.js';
+import {
+  assertPartlyMigrated,
+  GUESTS,
+  openEvents,
+  openMigratedGuests,
+  openPosts,
+  openStructures,
+} from './structures.js';
 
 const SHORT_MIGRATION_SLOTS = 1000;
 const SAMPLED_SLOTS = 200;
@@ -56,6 +67,31 @@ export async function expectUser(fleet: Fleet): Promise<void> {
   expect([await read('early:text'), await read('late:text'), await read('early:text', 'wrong')]).toEqual([
     200, 403, 401,
   ]);
+}
+
+/** The nodes have started with entries that they have applied before, so these bring nothing back. */
+export async function expectAppliedEntries(fleet: Fleet): Promise<void> {
+  const users = await withRedis(fleet.node('n3').resp, 'default', (redis) => redis.call('ACL', 'USERS'));
+  expect(users).toEqual([USER.name, 'default']);
+  expect((await fleet.get('n3', `/v1/buckets/${REMOVED_ENTRY}`)).status).toBe(404);
+}
+
+/** The bucket still rejects the writes of earlier runs and of workers, until this build resumes the restore. */
+export async function expectUnfinishedRestore(fleet: Fleet, { content }: Manifest): Promise<void> {
+  const { resp } = fleet.node('n2');
+  await withRedis(resp, RESTORED_BUCKET, async (redis) => {
+    const runId = Number((await redis.get(RESTORE_FENCE_KEY))?.split(' ')[2]);
+    const write = redis.call('QUOIN.RESTORESET', 'late', 'write', runId - 1, 'KEEP', 0);
+    await expect(write).rejects.toThrow('another one has taken over');
+    await expect(redis.xadd('queue:early-mails:ready', '*', 'id', 'late')).rejects.toThrow(
+      'has not finished',
+    );
+  });
+  const words = ['restore', join(fleet.directory, 'backup.quoin'), '--bucket', `default=${RESTORED_BUCKET}`];
+  const { code, err } = await quoin([...words, '--url', `redis://${resp}`]);
+  expect(code, err).toBe(0);
+  const expected = { [RESTORED_BUCKET]: content.early.default! };
+  expect(await readContent([resp], [RESTORED_BUCKET], expected)).toEqual(expected);
 }
 
 /** No command and no wait is needed for this. */
@@ -109,7 +145,7 @@ export async function expectPendingWrites(fleet: Fleet, manifest: Manifest): Pro
 
 /** Each bucket takes writes, also into its stored collections, and its versions continue above the stored ones. */
 export async function expectNewWrites(fleet: Fleet, manifest: Manifest): Promise<void> {
-  const { resp, http } = fleet.node('n2');
+  const { resp, http } = fleet.nodes[1] ?? fleet.node('n1');
   const write = (bucket: string) =>
     withRedis(resp, bucket, async (redis) => {
       await redis.set('late:text', 'new');
@@ -198,11 +234,49 @@ async function expectJobs(bucket: Bucket, phase: Phase): Promise<void> {
   ]);
 }
 
+async function expectPosts(bucket: Bucket, phase: Phase): Promise<void> {
+  const posts = openPosts(bucket, phase);
+  const listIds = async (entries: AsyncIterable<{ readonly value: { readonly id: number } }>) =>
+    (await listRows(entries)).map(({ id }) => id);
+  const byTag = posts.index('byTag');
+  expect(await listIds(byTag.entries({ where: { 'tags[]': 'tea' } }))).toEqual([1, 2]);
+  expect(await listIds(byTag.entries({ where: { 'tags[]': isNull() } }))).toEqual([3]);
+  expect(await listIds(posts.index('byAuthor').entries())).toEqual([2, 3, 1]);
+  expect(await listIds(posts.index('bySlug').entries())).toEqual([2, 3, 1]);
+  expect(await listIds(posts.index('published').entries())).toEqual([1]);
+
+  await posts.update(1, { tags: ['cake'], slug: null });
+  expect(await byTag.count({ where: { 'tags[]': 'tea' } })).toBe(1);
+  expect(await posts.check()).toMatchObject({ stale: 0, missing: 0, invalid: 0, duplicates: 0 });
+}
+
+/** Each job runs after the one before it, and none behind the job that waits for its retry. */
+async function expectOrderedJobs(bucket: Bucket, phase: Phase): Promise<void> {
+  const events = openEvents(bucket, phase);
+  expect(await events.counts()).toEqual({ ready: 1, running: 1, delayed: 1, dead: 1, blocked: 4 });
+  expect(await events.get('delayed 1')).toMatchObject({
+    state: 'delayed',
+    error: expect.stringContaining('no mailbox'),
+  });
+  await events.add({ state: 'ready' }, { id: 'ready 3' });
+  expect(await events.retry('dead 1')).toBe(true);
+  const worker = events.work(({ id, value, complete }) =>
+    complete((tx) => tx.list(`${phase}:handled ${value.state}`).push(id)),
+  );
+  await expect
+    .poll(() => events.counts(), DEADLINE)
+    .toEqual({ ready: 0, running: 0, delayed: 1, dead: 0, blocked: 1 });
+  await worker.stop();
+  const listHandled = (state: string) => bucket.list(`${phase}:handled ${state}`).slice();
+  expect(await Promise.all(['dead', 'running', 'ready'].map(listHandled))).toEqual([
+    ['dead 1', 'dead 2'],
+    ['running 1', 'running 2'],
+    ['ready 1', 'ready 2', 'ready 3'],
+  ]);
+}
+
 async function expectTableMigration(bucket: Bucket): Promise<void> {
-  const stored = bucket.table('guests', z.looseObject({ id: z.int() }), { key: ['id'], version: 1 });
-  const migrated = (await listRows(stored.entries())).filter((row) => 'team' in row).length;
-  expect(migrated).toBeGreaterThan(0);
-  expect(migrated).toBeLessThan(GUESTS);
+  await assertPartlyMigrated(bucket);
   const guests = openMigratedGuests(bucket);
   await guests.prepare();
   expect(await guests.index('byTeam').count({ prefix: ['none'] })).toBe(GUESTS);
@@ -219,6 +293,8 @@ export async function expectStructures(
     for (const phase of phases) {
       await expectTables(client.bucket(), phase);
       await expectJobs(client.bucket(), phase);
+      if (hasFeature(version, 'indexes of paths and nulls')) await expectPosts(client.bucket(), phase);
+      if (hasFeature(version, 'ordered jobs')) await expectOrderedJobs(client.bucket(), phase);
     }
     if (phases.includes('late') && hasFeature(version, 'table versions'))
       await expectTableMigration(client.bucket());

@@ -2,8 +2,9 @@
  * Lets a release fill a cluster, and kills it at its worst moment: with writes that only the logs have, during a migration, and with
  * entries that are not committed. `killed-state.ts` checks that the directories are in that state.
  */
-import { deepEqual, ok } from 'node:assert/strict';
-import { readdirSync, statSync } from 'node:fs';
+import { deepEqual, equal, match, ok } from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Release } from '../../../bench/support/releases.js';
@@ -13,9 +14,19 @@ import { type Fleet, QuoinProcess, TIMEOUT_MS } from '../processes/fleet.js';
 import { readContent, readVersions, toMark, withRedis, writeKeys } from './keys.js';
 import { assertKilledState } from './killed-state.js';
 import { assignRoles, findKey, killDuringWrites, type Roles } from './pending-writes.js';
-import { type Content, hasFeature, type Manifest, type Phase, type Topology, USER } from './recording.js';
+import {
+  type Content,
+  hasFeature,
+  type Manifest,
+  type Phase,
+  REMOVED_ENTRY,
+  RESTORED_BUCKET,
+  type Topology,
+  USER,
+} from './recording.js';
 import {
   configure,
+  hasAppliedEntries,
   hasText,
   isEventual,
   isMigratedInPart,
@@ -45,7 +56,8 @@ class Recorder {
   readonly #founders: readonly string[];
 
   constructor(fleet: Fleet, topology: Topology, release: Release) {
-    this.#cluster = { fleet, topology, buckets: listBuckets(release.version, topology) };
+    const { version } = release;
+    this.#cluster = { fleet, version, topology, buckets: listBuckets(version, topology) };
     this.#fleet = fleet;
     this.#release = release;
     this.#founders = topology === 'managed' ? NODES : NODES.slice(0, 2);
@@ -56,10 +68,12 @@ class Recorder {
     const { version } = this.#release;
     await this.#start(this.#founders, { stage: 'founding', storage: { checkpointInterval: '1s' } });
     if (hasFeature(version, 'users') && topology !== 'shards') await this.#addUser();
+    if (hasAppliedEntries(this.#cluster)) await this.#removeListedEntries();
     const hasBackups = topology === 'managed' && hasFeature(version, 'backups');
     const { early, archived } = hasBackups
       ? await this.#writeWithBackups()
       : { early: await this.#writePhase('early') };
+    if (hasBackups && hasFeature(version, 'restore runs')) this.#interruptRestore();
     await this.#waitForCheckpoints();
     await fleet.kill(...this.#founders);
 
@@ -119,6 +133,13 @@ class Recorder {
     );
   }
 
+  async #removeListedEntries(): Promise<void> {
+    const { resp, http } = this.#fleet.node('n1');
+    equal(await withRedis(resp, 'default', (redis) => redis.call('ACL', 'DELUSER', REMOVED_ENTRY)), 1);
+    const response = await fetch(`http://${http}/v1/buckets/${REMOVED_ENTRY}`, { method: 'DELETE' });
+    ok(response.ok, await response.text());
+  }
+
   async #writePhase(phase: Phase): Promise<Content> {
     const { version, folder } = this.#release;
     const { resp, http } = this.#fleet.node('n1');
@@ -168,6 +189,16 @@ class Recorder {
   async #takeBackup(): Promise<void> {
     const backup = this.#runTool('backup', join(this.#fleet.directory, 'backup.quoin'));
     deepEqual(await backup.end(), { code: 0, signal: null }, backup.stderr);
+  }
+
+  /** The restore reads a pipe, so it has written keys when it finds that the backup's end is missing. */
+  #interruptRestore(): void {
+    const input = readFileSync(join(this.#fleet.directory, 'backup.quoin')).subarray(0, -10);
+    const url = `redis://${this.#fleet.node('n1').resp}`;
+    const words = ['restore', '-', '--bucket', `default=${RESTORED_BUCKET}`, '--url', url];
+    const options = { input, encoding: 'utf8', timeout: TIMEOUT_MS } as const;
+    const { stderr } = spawnSync(process.execPath, [this.#release.program, ...words], options);
+    match(stderr, /BACKUP_DAMAGED: .* keys of it are in the cluster/);
   }
 
   #startArchive() {

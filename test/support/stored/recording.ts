@@ -2,7 +2,8 @@
  * What a release has stored, as `scripts/record-stored-data.ts` keeps it in `test/process/fixtures/stored`.
  *
  * A recording has a folder for each topology, with the directories `n1` to `n3` of killed nodes and a `manifest.json`.
- * That of the managed cluster also has `backup.quoin` and `archive`. A recording never changes, so its manifest has all that a test must know.
+ * That of the managed cluster also has `backup.quoin` and `archive`, and the folder `lone` has one node that was stopped.
+ * A recording never changes, so its manifest has all that a test must know.
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -53,6 +54,12 @@ export interface Manifest {
 /** A majority of the managed cluster has logged the creation of this bucket, but no node has applied it. */
 export const PENDING_BUCKET = 'pending-bucket';
 
+/** The configuration lists a user and a bucket of this name, and commands have removed both. */
+export const REMOVED_ENTRY = 'removed';
+
+/** A restore of `default` from the backup into this bucket was interrupted. */
+export const RESTORED_BUCKET = 'restored';
+
 /** This user may read the keys `early:*`. */
 export const USER = { name: 'app', password: 'stored-password', rules: '~early:* +@read' };
 
@@ -68,6 +75,12 @@ const FIRST_RELEASES = {
   'quick moves of empty slots': '0.5.0',
   tables: '0.6.0',
   'table versions': '0.7.0',
+  'applied entries': '0.10.0',
+  'checked migrations': '0.10.0',
+  'freed logs': '0.10.0',
+  'indexes of paths and nulls': '0.10.0',
+  'ordered jobs': '0.10.0',
+  'restore runs': '0.10.0',
 };
 
 export function hasFeature(version: string, feature: keyof typeof FIRST_RELEASES): boolean {
@@ -81,10 +94,10 @@ export function listTopologies(version: string): Topology[] {
 export const findRecording = (version: string): string =>
   join(ROOT, `test/process/fixtures/stored/${version}.tar.br`);
 
-/** Puts the files of one topology into a folder that exists. */
-export function unpackRecording(version: string, topology: Topology, folder: string): Manifest {
+/** Puts the files of one part into a folder that exists. */
+export function unpackRecording(version: string, part: Topology | 'lone', folder: string): Manifest {
   const input = brotliDecompressSync(readFileSync(findRecording(version)));
-  execFileSync('tar', ['--extract', '--strip-components=1', '--directory', folder, topology], { input });
+  execFileSync('tar', ['--extract', '--strip-components=1', '--directory', folder, part], { input });
   return JSON.parse(readFileSync(join(folder, 'manifest.json'), 'utf8')) as Manifest;
 }
 

@@ -3,13 +3,23 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { type Fleet, LONG_QUORUM_TIMEOUT, SLOW_ELECTIONS } from '../processes/fleet.js';
-import { type BucketPolicy, containsText, hasFeature, type Topology, USER } from './recording.js';
+import {
+  type BucketPolicy,
+  containsText,
+  hasFeature,
+  REMOVED_ENTRY,
+  type Topology,
+  USER,
+} from './recording.js';
 
 export const NODES = ['n1', 'n2', 'n3'] as const;
 const SHARD_NODE_IDS = { n1: 'shard0', n2: 'shard0-replica1', n3: 'shard1' };
+const OPEN_USER = { name: 'default', rules: '~* +@all' };
 
 export interface StoredCluster {
   readonly fleet: Fleet;
+  /** The release that has founded the cluster. */
+  readonly version: string;
   readonly topology: Topology;
   readonly buckets: readonly BucketPolicy[];
 }
@@ -38,7 +48,10 @@ export const listBucketNames = ({ buckets }: Pick<StoredCluster, 'buckets'>): st
   ...buckets.map(({ name }) => name),
 ];
 
-export function isEventual({ topology, buckets }: Omit<StoredCluster, 'fleet'>, bucket: string): boolean {
+export function isEventual(
+  { topology, buckets }: Pick<StoredCluster, 'topology' | 'buckets'>,
+  bucket: string,
+): boolean {
   return (
     topology === 'ring' ||
     buckets.some(({ name, replication }) => name === bucket && replication === 'quorum')
@@ -53,8 +66,17 @@ export function listShards(fleet: Fleet): object[] {
   ];
 }
 
+/** In a sharded store the files alone decide. */
+export function hasAppliedEntries({
+  version,
+  topology,
+}: Pick<StoredCluster, 'version' | 'topology'>): boolean {
+  return hasFeature(version, 'applied entries') && topology !== 'shards';
+}
+
 /** Writes the configurations, which apply from the next start of each node. */
-export function configure({ fleet, topology, buckets }: StoredCluster, settings: Settings): void {
+export function configure(stored: StoredCluster, settings: Settings): void {
+  const { fleet, topology, buckets } = stored;
   const { stage, cluster, storage = {}, quorum } = settings;
   const peers = fleet.nodes.map(({ grpc }) => grpc);
   const members = {
@@ -62,6 +84,12 @@ export function configure({ fleet, topology, buckets }: StoredCluster, settings:
     ring: { topology: 'chord', replicas: 2, join: stage === 'grown' ? peers : peers.slice(0, 2) },
     shards: { topology: 'static', shards: listShards(fleet).slice(0, stage === 'founding' ? 1 : 2) },
   };
+  const entries = hasAppliedEntries(stored)
+    ? {
+        security: { users: [OPEN_USER, { ...USER, name: REMOVED_ENTRY }] },
+        buckets: [...buckets, { ...buckets[0], name: REMOVED_ENTRY }],
+      }
+    : { buckets };
   for (const id of NODES) {
     const { configuration, configurationPath, dataDirectory: dataDir } = fleet.node(id);
     // The addresses and the users of a sharded store come from its configuration alone.
@@ -69,14 +97,14 @@ export function configure({ fleet, topology, buckets }: StoredCluster, settings:
       topology === 'shards'
         ? {
             node: { id: SHARD_NODE_IDS[id], dataDir },
-            security: { users: [{ name: 'default', rules: '~* +@all' }, USER] },
+            security: { users: [OPEN_USER, USER] },
           }
         : configuration;
     const sections = {
       cluster: { name: `stored-${topology}`, ...SLOW_ELECTIONS, ...members[topology], ...cluster },
       quorum: { timeout: LONG_QUORUM_TIMEOUT, ...quorum },
     };
-    writeFileSync(configurationPath, stringify({ ...own, ...sections, storage, buckets }));
+    writeFileSync(configurationPath, stringify({ ...own, ...sections, storage, ...entries }));
   }
 }
 
@@ -108,7 +136,10 @@ export function isMigrating({ moves = [], replicas }: StoredMap): boolean {
 }
 
 /** A ring changes the replicas of all its slots in one step. Elsewhere some slots have moved, and others have not. */
-export function isMigratedInPart({ fleet, topology }: Omit<StoredCluster, 'buckets'>, id: string): boolean {
+export function isMigratedInPart(
+  { fleet, topology }: Pick<StoredCluster, 'fleet' | 'topology'>,
+  id: string,
+): boolean {
   const map = readStoredMap(fleet, id);
   return isMigrating(map) && (topology === 'ring' || map.foundingSlots !== undefined);
 }
