@@ -391,6 +391,10 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     return time.at(env.clock.monotonicMs());
   }
 
+  get epoch(): number {
+    return this.#map?.epoch ?? 0;
+  }
+
   get isFilling(): boolean {
     return this.#opened?.filling?.isFilling() ?? false;
   }

@@ -59,6 +59,8 @@ const FLUSH_NOT_STORED = ErrorReply.of(
 /** What a route needs of `EventualBuckets`, which owns it. */
 interface RoutedBuckets {
   readonly isFilling: boolean;
+  /** The epoch of the map in use. */
+  readonly epoch: number;
   /** Whether the other replicas reject this node until its disk works again. */
   readonly missesReplicaChange: boolean;
   /** Cluster time. */
@@ -228,6 +230,7 @@ class RoutedQuery implements RemoteQuery {
   readonly #request: Request;
   readonly #parts: QuorumRouteParts;
   readonly #region: number;
+  readonly #epoch: number;
   readonly #candidates: NodeId[];
   readonly #again: () => void;
   #isRejected = false;
@@ -244,6 +247,7 @@ class RoutedQuery implements RemoteQuery {
     this.#request = request;
     this.#parts = parts;
     this.#region = region;
+    this.#epoch = parts.buckets.epoch;
     this.slotsDigest = slotsDigest;
     this.#candidates = members.filter(
       (member) => member !== parts.self && parts.membership.reachable(member),
@@ -258,7 +262,8 @@ class RoutedQuery implements RemoteQuery {
   sendNext(): void {
     const next = this.#candidates.shift();
     if (next !== undefined) this.#parts.queries.send(next, this.#region, this);
-    // Replicas with a newer map reject nodes that do not know it, so the read waits for that map.
+    // Replicas with a newer map reject the read. That map may have arrived since it was sent; otherwise the read waits for it.
+    else if (this.#parts.buckets.epoch !== this.#epoch) this.#again();
     else if (!this.#parts.buckets.postpone(this.#again, this.#giveUp, this.#isRejected)) this.#giveUp();
   }
 

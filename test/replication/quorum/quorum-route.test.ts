@@ -41,6 +41,7 @@ class Fixture {
   begun = 0;
   known = true;
   isFilling = false;
+  readonly epoch = 1;
   readonly timeMs = 1_800_000_000_000;
   readonly resubmitted: Request[] = [];
   readonly missesReplicaChange = false;

@@ -1,4 +1,7 @@
-/** A change of a ring's replicas that has ended begins again when an earlier change of the map turns up. Listings stay whole meanwhile. */
+/**
+ * Listings of an eventual bucket stay whole while its replicas change. On a ring, a change that has ended begins again when an earlier
+ * change of the map turns up.
+ */
 import { expect, test } from 'vitest';
 import type { BucketSpecification } from '../../../src/cluster/map.js';
 import type { Reply } from '../../../src/keyspace/reply.js';
@@ -59,15 +62,22 @@ async function forkDuringJoin(world: NodeWorld, fork: Fork): Promise<Node[]> {
   return nodes;
 }
 
+const sleep = (world: NodeWorld) =>
+  new Promise<void>((resolve) => world.scheduler.schedule(1, undefined, resolve));
+
+/** Unlike `world.run`, this leaves it to the caller to advance the time, so several may run at once. */
+async function run(world: NodeWorld, node: Node, words: readonly string[]): Promise<unknown> {
+  const replies = world.submit(node, words);
+  while (replies.length === 0) await sleep(world);
+  return plain(replies[0]!);
+}
+
 /** Resolves to the sorted keys, or to the error that ends the scan. */
 async function scanAll(world: NodeWorld, node: Node): Promise<unknown> {
   const keys: string[] = [];
   let cursor = '0';
   do {
-    const replies = world.submit(node, ['SCAN', cursor, 'COUNT', '1000']);
-    while (replies.length === 0)
-      await new Promise<void>((resolve) => world.scheduler.schedule(1, undefined, resolve));
-    const reply = plain(replies[0]!) as string | [string, string[]];
+    const reply = (await run(world, node, ['SCAN', cursor, 'COUNT', '1000'])) as string | [string, string[]];
     if (typeof reply === 'string') return reply;
     cursor = reply[0];
     keys.push(...reply[1]);
@@ -112,3 +122,33 @@ test.each([
   expect(results.isSupersetOf(WHOLE)).toBe(true);
   for (const other of results.difference(WHOLE)) expect(other).toMatch(/^-CLUSTERDOWN /);
 });
+
+/** Returns the distinct results of SCAN and DBSIZE, which all nodes repeat without a pause while a third one joins. */
+async function listDuringJoin(options: StartOptions): Promise<Set<unknown>> {
+  const world = new NodeWorld('a', 3);
+  const join = world.machines.slice(0, 2).map(({ address }) => address);
+  const start = (number: number) => world.start(number, { ...options, replicas: 2, buckets: [BUCKET], join });
+  const nodes = [await start(0), await start(1)];
+  await world.until('the founders serve', () => nodes.every(({ status }) => status.ready()));
+  for (const key of KEYS) expect(await world.run(nodes[0]!, ['SET', key, 'v'])).toBe('+OK');
+  await world.pass(1000);
+  nodes.push(await start(2));
+  await world.until('the join has begun', () => nodes.every(isChanging));
+  const results = new Set<unknown>();
+  const repeat = async (list: () => Promise<unknown>): Promise<void> => {
+    while (nodes.some(isChanging)) {
+      results.add(await list());
+      await sleep(world);
+    }
+  };
+  const lists = nodes.flatMap((node) => [() => scanAll(world, node), () => run(world, node, ['DBSIZE'])]);
+  await world.settled(Promise.all(lists.map(repeat)));
+  return results;
+}
+
+test.each([{ topology: 'chord' }, { topology: 'managed' }] as const)(
+  'SCAN and DBSIZE succeed when the map of a $topology cluster changes while they wait for a replica',
+  async (options) => {
+    expect(await listDuringJoin(options)).toEqual(WHOLE);
+  },
+);
