@@ -316,5 +316,55 @@ test('a dropped value does not stand for an element that the schema adds to seve
   const byMember = chats.index('byMember');
   await byMember.clear({ where: { 'members[]': '' } });
   expect(await chats.count()).toBe(1);
-  expect(await byMember.count({ where: { 'members[]': 'Bob' } })).toBe(1);
+  for (const name of ['Ada', 'Bob'])
+    expect(await byMember.count({ where: { 'members[]': name } }), name).toBe(1);
 });
+
+const NAMES = z.array(z.string().trim().toLowerCase());
+const ROLES = z.array(z.enum(['user', 'admin', 'retired']));
+const orElse = (list: string[], other: string): string[] => (list.length > 0 ? list : [other]);
+
+test.each<[string, z.ZodType<string[], string[]>, string, string]>([
+  [
+    'a default for an empty array',
+    NAMES.transform((tags) => orElse(tags.filter(Boolean), 'none')),
+    ' ',
+    ' Admin',
+  ],
+  [
+    'a default for unknown elements',
+    NAMES.transform((roles) =>
+      orElse(
+        roles.filter((role) => role === 'admin'),
+        'viewer',
+      ),
+    ),
+    'guest',
+    'Admin',
+  ],
+  [
+    'an element of every row',
+    NAMES.transform((roles) => ['user', ...roles.filter((role) => role === 'admin')]),
+    'guest',
+    'Admin',
+  ],
+  [
+    'an element of an enum',
+    ROLES.transform((roles) => ['user', ...roles.filter((role) => role === 'admin')]),
+    'retired',
+    'admin',
+  ],
+])(
+  'a dropped value does not stand for %s, and a written one finds its row',
+  async (_, tags, dropped, written) => {
+    const posts = bucket.table('posts', z.object({ id: z.int(), tags }), {
+      key,
+      indexes: { byTag: { fields: ['tags[]'] } },
+    });
+    await posts.insert({ id: 1, tags: [written] });
+    await posts.insert({ id: 2, tags: [] });
+    await posts.index('byTag').clear({ where: { 'tags[]': dropped } });
+    expect(await posts.count()).toBe(2);
+    expect(await posts.index('byTag').count({ where: { 'tags[]': written } })).toBe(1);
+  },
+);

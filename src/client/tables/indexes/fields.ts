@@ -123,16 +123,6 @@ export class IndexField {
     return setNested(row, this.#outer, elements.with(at, setNested(elements[at], inner, value))) as Fields;
   }
 
-  /** Like `withValueAt`, for each element that has the value `old`. */
-  withValueReplaced(row: unknown, old: unknown, value: unknown): Fields {
-    const [inner, elements] = [this.#inner, getNested(row, this.#outer)];
-    if (inner === undefined || !Array.isArray(elements)) return this.withValue(row, value);
-    const changed = elements.map((element: unknown) =>
-      toKeyScalar(getNested(element, inner)) === old ? setNested(element, inner, value) : element,
-    );
-    return setNested(row, this.#outer, changed) as Fields;
-  }
-
   /** Returns the one value that `row` has in addition to all those of `others`, if that is all that differs. */
   findAddedValue(row: object, others: object): unknown {
     const left = this.listValues(row);

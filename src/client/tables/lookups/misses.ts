@@ -5,10 +5,13 @@
  * Invariants:
  * - a value is converted only after a miss, so a row that is stored in an earlier form stays reachable;
  * - a value keeps its type, so `''` never finds the row 0, and it never becomes a fallback or a value computed from the sample;
+ * - an element of an array only becomes another spelling of itself;
  * - once a sample is known, a miss with values of the right types reads nothing.
  */
+import { copyPlainData } from '../../json/values.js';
 import { unlessAborted } from '../../signals.js';
 import type { StructureBucket } from '../../transactions/structures.js';
+import type { IndexField } from '../indexes/fields.js';
 import { parseIndexEntry, parseStoredFields, type StoredFields, type TableLayout } from '../layout.js';
 import { type ConvertedValues, type FieldBound, parseRowRange } from '../range.js';
 import type { RowFormat } from '../row-format.js';
@@ -29,6 +32,8 @@ function listVariants(value: KeyPart): KeyPart[] {
   const text = String(value);
   return [`a${text}`, text.replace(/[\da-z]/i, (first) => (first === '1' ? '2' : '1'))];
 }
+
+const toPlainSpelling = (text: string): string => text.normalize('NFKC').trim().toUpperCase();
 
 export class MissResolver {
   readonly #bucket: StructureBucket;
@@ -115,30 +120,42 @@ export class MissResolver {
   async #convert(sample: Buffer, name: string, value: KeyPart): Promise<KeyPart | undefined> {
     const field = this.#layout.getField(name);
     const row = parseStoredFields(sample);
+    if (field.isArray) return await this.#convertElement(row, field, value);
     const output = await this.#format.tryParseWith(row, field, value);
     const read = field.getScalar(output);
-    // A schema that adds elements of its own does not show which one stands for the value.
-    if (output !== undefined && new Set(field.listValues(output).map(toKeyScalar)).size > 1) return undefined;
     if (output === undefined || typeof read !== typeof value || read === value || Number.isNaN(read))
       return undefined;
-    const input = field.isArray ? row : field.withValue(row, value);
-    if (await this.#format.hasFallback(input, field, output)) return undefined;
-    const holdsRead = (other: object): boolean => field.listValues(other).map(toKeyScalar).includes(read);
-    if (!holdsRead(row)) return read;
-    const alwaysHolds = async (parse: (other: KeyPart) => Promise<object | undefined>): Promise<boolean> => {
-      const varied = await Promise.all(listVariants(value).map(parse));
-      const accepted = varied.filter((other) => other !== undefined);
-      return accepted.length > 0 && accepted.every(holdsRead);
-    };
+    if (await this.#format.ignoresField(field.withValue(row, value), field.names, output)) return undefined;
+    if (field.getScalar(row) !== read) return read;
     // Either the sample is the wanted row, or the schema computes this field from the sample's others.
-    if (await alwaysHolds((other) => this.#format.tryParseWith(row, field, other))) return undefined;
-    // The schema may also have dropped the value, and put back the element that it has replaced.
-    const isPutBack =
-      field.isArray &&
-      (await alwaysHolds((other) =>
-        this.#format.tryParse(field.withValueReplaced(parseStoredFields(sample), read, other)),
-      ));
-    return isPutBack ? undefined : read;
+    const varied = await Promise.all(
+      listVariants(value).map((other) => this.#format.tryParseWith(row, field, other)),
+    );
+    const accepted = varied.filter((other) => other !== undefined);
+    const isComputed = accepted.length > 0 && accepted.every((other) => field.getScalar(other) === read);
+    return isComputed ? undefined : read;
+  }
+
+  /** A schema may drop elements and add its own, so only the spelling shows which one stands for the value. */
+  async #convertElement(row: StoredFields, field: IndexField, value: KeyPart): Promise<string | undefined> {
+    if (typeof value !== 'string') return undefined;
+    // The schema may need several elements, or distinct ones. The value can equal only one of those, so one of two positions fits.
+    for (const input of [
+      field.withValue(row, value),
+      field.withValueInAll(row, value),
+      field.withValueAt(row, 0, value),
+      field.withValueAt(row, 1, value),
+    ]) {
+      const output = await this.#format.tryParse(copyPlainData(input));
+      if (output === undefined) continue;
+      const texts = field
+        .listValues(output)
+        .map(toKeyScalar)
+        .filter((read) => typeof read === 'string');
+      const [read, other] = new Set(texts.filter((text) => toPlainSpelling(text) === toPlainSpelling(value)));
+      return other === undefined && read !== value ? read : undefined;
+    }
+    return undefined;
   }
 
   /** Concurrent misses share a search. One that has begun earlier may have found the table still empty, so it does not count. */
