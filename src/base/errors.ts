@@ -609,9 +609,9 @@ export class QuoinError extends Error {
 const ERROR_BRAND = Symbol.for('quoin.error');
 Object.defineProperty(QuoinError.prototype, ERROR_BRAND, { value: true });
 
-/** Jest runs an application in a realm of its own, where the errors of Node.js are no instances of `Error`. */
+/** Jest runs an application in a realm of its own, where the errors of Node.js are no instances of `Error`. Not every browser has `Error.isError`. */
 export function isError(value: unknown): value is Error {
-  return value instanceof Error || Error.isError(value);
+  return value instanceof Error || ('isError' in Error && Error.isError(value));
 }
 
 /** Converts a thrown value to an `Error`. */

@@ -1,4 +1,4 @@
-/** Under Jest, the errors of Node.js come from another realm than the one in which the package runs. */
+/** Under Jest, the errors and promises of Node.js come from another realm than the one in which the package runs. */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
@@ -18,4 +18,21 @@ test("the code of an application's thread recognizes errors with isError", () =>
   const files = globSync('src/{base,client,config,embed,env,security,testing}/**/*.ts', { cwd: ROOT });
   const found = files.filter((file) => /instanceof Error\b/.test(readFileSync(join(ROOT, file), 'utf8')));
   expect(found).toEqual([join('src/base/errors.ts')]);
+});
+
+test('a browser without Error.isError tells errors from other values', () => {
+  const descriptor = Object.getOwnPropertyDescriptor(Error, 'isError')!;
+  Reflect.deleteProperty(Error, 'isError');
+  try {
+    expect([new Error('failed'), 'no error'].map(isError)).toEqual([true, false]);
+  } finally {
+    Object.defineProperty(Error, 'isError', descriptor);
+  }
+});
+
+test('the client recognizes promises with isThenable', () => {
+  const files = globSync('src/client/**/*.ts', { cwd: ROOT });
+  expect(files.filter((file) => /instanceof Promise\b/.test(readFileSync(join(ROOT, file), 'utf8')))).toEqual(
+    [],
+  );
 });

@@ -299,6 +299,12 @@ describe('a stored value that fails its schema', () => {
     ]);
   });
 
+  test('is converted by an upgrade whose promise is of another realm, as under Jest', async () => {
+    const upgrade = (stored: unknown): unknown =>
+      runInNewContext('Promise.resolve(value)', { value: stored === 'old' ? 0 : stored });
+    expect(await bucket.json(Count, { upgrade }).getMany(['a', 'b'])).toEqual([0, 1]);
+  });
+
   test('is converted by upgrade, which must not change current values', async () => {
     const counts = bucket.json(Count, {
       upgrade: async (stored: unknown) => (stored === 'old' ? 0 : stored),

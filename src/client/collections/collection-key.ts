@@ -1,7 +1,9 @@
 /** The key of a collection in its bucket: typed handles run their commands through it. */
+
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { checkPageSize, parseFencingToken } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
+import { isThenable } from '../json/values.js';
 import type { ApplicationClock } from '../timers.js';
 import {
   type CollectionCommand,
@@ -26,7 +28,7 @@ interface NamedCommand {
 const FIRST_CURSOR = Buffer.from('0');
 
 function isReady(args: readonly CommandArg[]): args is readonly (Buffer | string)[] {
-  return !args.some((arg) => arg instanceof Promise);
+  return !args.some(isThenable);
 }
 
 function toBuffers(args: NamedCommand['args']): Buffer[] {

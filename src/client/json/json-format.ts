@@ -22,7 +22,13 @@ import { isSamePlainData, sharesObject, tryCopyPlainData } from './plain-data.js
 import { CODEC_REMEDY, stringifyPlain } from './plain-json.js';
 import { type Probing, runProbing, type SchemaProbe, waitFor } from './probes.js';
 import { formatSchemaIssues, type SchemaOutcome, type StandardSchema } from './standard-schema.js';
-import { alignWithOutput, copyPlainData, findDifferingPath, type RetainedFields } from './values.js';
+import {
+  alignWithOutput,
+  copyPlainData,
+  findDifferingPath,
+  isThenable,
+  type RetainedFields,
+} from './values.js';
 
 const OPTIONS = new KnownOptions<JsonOptions>('json', { codec: true, upgrade: true, onInvalid: true });
 const PLAIN_JSON: TextCodec = {
@@ -377,8 +383,8 @@ export class JsonFormat<Input, Output> {
   #readParsed(value: unknown): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {
     if (this.#upgrade === undefined) return this.#validate(value);
     const upgraded = runOutside(() => this.#upgrade?.(value as Record<string, unknown>));
-    return upgraded instanceof Promise
-      ? upgraded.then((result) => this.#validate(result))
+    return isThenable(upgraded)
+      ? Promise.resolve(upgraded).then((result) => this.#validate(result))
       : this.#validate(upgraded);
   }
 

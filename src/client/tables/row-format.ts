@@ -19,6 +19,7 @@ import {
   copyPlainData,
   findDifferingPath,
   hasFields,
+  isThenable,
   type RetainedFields,
   retainFields,
 } from '../json/values.js';
@@ -197,7 +198,7 @@ export class RowFormat {
     await this.#rejectMisreading(before.stored, before.read);
     const update = new RowUpdate(row, before);
     const returned = change(row);
-    if (returned instanceof Promise)
+    if (isThenable(returned))
       throw new QuoinError(
         'WRONG_ARGUMENTS',
         'the callback of update must be synchronous; use get and set in a transaction',
