@@ -385,8 +385,15 @@ export class QuorumRoute implements Route {
       this.#queryRegion(request, parts[0]!);
       return;
     }
+    // A merged reply may be null, for example that of RANDOMKEY when there are no keys.
+    const merge = (all: readonly Reply[]): Reply =>
+      definition.merge === undefined ? all : definition.merge(all, args);
+    if (parts.length === 0) {
+      completion.complete(merge([]));
+      return;
+    }
     const collector = new ReplyCollector(parts.length, (replies) =>
-      completion.complete(combineReplies(definition, replies, (all) => definition.merge?.(all, args) ?? all)),
+      completion.complete(combineReplies(definition, replies, merge)),
     );
     for (const [position, part] of parts.entries())
       this.#queryRegion({ ...request, completion: collector.part(position) }, part);

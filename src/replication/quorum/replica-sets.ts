@@ -154,14 +154,15 @@ export class ReplicaSets {
   }
 
   /**
-   * Returns the replicas that can answer for all keys of a group, or for the part that contains this key hash . New
+   * Returns the replicas that can answer for all keys of a group, or for the part that contains this key hash. New
    * replicas can do so once they have everything.
    */
   listServingReplicas(group: number, bucketId: number, keyHash: number | undefined): ServingReplicas[] {
-    const regions = this.#listRegions(group);
+    // The slot of a repeated request may have moved to another group. The group of a newcomer has no slots at first.
     const at =
       keyHash === undefined ? undefined : this.#regionAt(Math.min(SLOT_COUNT - 1, keyHashToSlot(keyHash)));
-    const selected = at === undefined || regions.length === 1 ? regions : [at];
+    const selected =
+      at === undefined ? this.#listRegions(group).filter(({ region }) => region.ranges.length > 0) : [at];
     return selected.map(({ region, slotsDigest }) => ({
       region: region.id,
       slotsDigest,

@@ -2,10 +2,11 @@
  * Listings of an eventual bucket stay whole while its replicas change. On a ring, a change that has ended begins again when an earlier
  * change of the map turns up.
  */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { BucketSpecification } from '../../../src/cluster/map.js';
 import type { Reply } from '../../../src/keyspace/reply.js';
 import type { Node } from '../../../src/node/node.js';
+import { ReplicaSets } from '../../../src/replication/quorum/replica-sets.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { plain } from '../../support/nodes/test-machine.js';
 
@@ -123,32 +124,54 @@ test.each([
   for (const other of results.difference(WHOLE)) expect(other).toMatch(/^-CLUSTERDOWN /);
 });
 
-/** Returns the distinct results of SCAN and DBSIZE, which all nodes repeat without a pause while a third one joins. */
-async function listDuringJoin(options: StartOptions): Promise<Set<unknown>> {
-  const world = new NodeWorld('a', 3);
-  const join = world.machines.slice(0, 2).map(({ address }) => address);
-  const start = (number: number) => world.start(number, { ...options, replicas: 2, buckets: [BUCKET], join });
-  const nodes = [await start(0), await start(1)];
+async function fillFounders(world: NodeWorld, founders: number, options: StartOptions) {
+  const join = world.machines.slice(0, founders).map(({ address }) => address);
+  const start = (number: number) => world.start(number, { ...options, buckets: [BUCKET], join });
+  const nodes: Node[] = [];
+  for (let number = 0; number < founders; number++) nodes.push(await start(number));
   await world.until('the founders serve', () => nodes.every(({ status }) => status.ready()));
   for (const key of KEYS) expect(await world.run(nodes[0]!, ['SET', key, 'v'])).toBe('+OK');
   await world.pass(1000);
-  nodes.push(await start(2));
-  await world.until('the join has begun', () => nodes.every(isChanging));
-  const results = new Set<unknown>();
-  const repeat = async (list: () => Promise<unknown>): Promise<void> => {
-    while (nodes.some(isChanging)) {
-      results.add(await list());
-      await sleep(world);
-    }
-  };
-  const lists = nodes.flatMap((node) => [() => scanAll(world, node), () => run(world, node, ['DBSIZE'])]);
-  await world.settled(Promise.all(lists.map(repeat)));
-  return results;
+  return { nodes, startNewcomer: () => start(founders) };
 }
 
-test.each([{ topology: 'chord' }, { topology: 'managed' }] as const)(
-  'SCAN and DBSIZE succeed when the map of a $topology cluster changes while they wait for a replica',
-  async (options) => {
-    expect(await listDuringJoin(options)).toEqual(WHOLE);
-  },
-);
+describe.each(['chord', 'managed'] as const)('in the topology %s', (topology) => {
+  test('SCAN and DBSIZE succeed when the map changes while they wait for a replica', async () => {
+    const world = new NodeWorld('a', 3);
+    const { nodes, startNewcomer } = await fillFounders(world, 2, { topology, replicas: 2 });
+    nodes.push(await startNewcomer());
+    await world.until('the join has begun', () => nodes.every(isChanging));
+    const results = new Set<unknown>();
+    const repeat = async (list: () => Promise<unknown>): Promise<void> => {
+      while (nodes.some(isChanging)) {
+        results.add(await list());
+        await sleep(world);
+      }
+    };
+    const lists = nodes.flatMap((node) => [() => scanAll(world, node), () => run(world, node, ['DBSIZE'])]);
+    await world.settled(Promise.all(lists.map(repeat)));
+    expect(results).toEqual(WHOLE);
+  });
+
+  test('DBSIZE does not need a newcomer that has died before it got any slot', async () => {
+    const world = new NodeWorld('a', 4);
+    const { nodes, startNewcomer } = await fillFounders(world, 3, { topology, replicas: 1 });
+    await startNewcomer();
+    await world.until('the newcomer is in the map', () => nodes[0]!.status.map()!.nodes.length === 4);
+    world.crash(3);
+    await world.pass(5000);
+    expect(await world.run(nodes[0]!, ['DBSIZE'])).toBe(KEYS.length);
+  });
+});
+
+test('a page of SCAN that is repeated in a former group asks the replicas of its cursor', async () => {
+  const { nodes } = await fillFounders(new NodeWorld('a', 3), 3, { replicas: 1 });
+  const map = nodes[0]!.status.map()!;
+  const sets = new ReplicaSets('n1');
+  sets.take(map);
+  const owner = map.slotOwners[0]!;
+  const former = map.slotOwners.find((group) => group !== owner)!;
+  const list = (group: number) => sets.listServingReplicas(group, map.buckets[0]!.id, 0);
+  expect(list(owner)).toMatchObject([{ members: [expect.any(String)] }]);
+  expect(list(former)).toEqual(list(owner));
+});
