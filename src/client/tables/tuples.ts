@@ -22,7 +22,7 @@ const SIGN_BIT = 1n << 63n;
 const ALL_BITS = (1n << 64n) - 1n;
 const DOUBLE = new DataView(new ArrayBuffer(8));
 
-function isDate(value: unknown): value is Date {
+export function isDate(value: unknown): value is Date {
   return typeof value === 'object' && getTypeTag(value) === 'Date';
 }
 

@@ -368,3 +368,29 @@ test.each<[string, z.ZodType<string[], string[]>, string, string]>([
     expect(await posts.index('byTag').count({ where: { 'tags[]': written } })).toBe(1);
   },
 );
+
+test('an invalid element does not stand for a fallback with its spelling', async () => {
+  const User = z.object({ id: z.int(), roles: z.array(z.enum(['user', 'admin']).catch('user')) });
+  const users = bucket.table('users', User, { key, indexes: { byRole: { fields: ['roles[]'] } } });
+  await users.insert({ id: 1, roles: ['user'] });
+  expect(await users.index('byRole').count({ where: { 'roles[]': 'USER' } })).toBe(0);
+});
+
+test('each of three distinct elements is found as it was written, in any alphabet', async () => {
+  const stops = NAMES.min(3).refine((names) => new Set(names).size === names.length);
+  const tours = bucket.table('tours', z.object({ id: z.int(), stops }), {
+    key,
+    indexes: { byStop: { fields: ['stops[]'] } },
+  });
+  const written = ['İzmir', 'HAUPTSTRAẞE', 'ΒΟΛΟΣ'];
+  await tours.insert({ id: 1, stops: written });
+  for (const stop of written)
+    expect(await tours.index('byStop').count({ where: { 'stops[]': stop } }), stop).toBe(1);
+});
+
+test('a date in an array is found by the text that was written', async () => {
+  const Event = z.object({ id: z.int(), days: z.array(z.coerce.date<string>()) });
+  const events = bucket.table('events', Event, { key, indexes: { byDay: { fields: ['days[]'] } } });
+  await events.insert({ id: 1, days: ['2026-01-01'] });
+  expect(await events.index('byDay').count({ where: { 'days[]': '2026-01-01' as never } })).toBe(1);
+});

@@ -15,7 +15,7 @@ import type { IndexField } from '../indexes/fields.js';
 import { parseIndexEntry, parseStoredFields, type StoredFields, type TableLayout } from '../layout.js';
 import { type ConvertedValues, type FieldBound, parseRowRange } from '../range.js';
 import type { RowFormat } from '../row-format.js';
-import { AFTER_NULL, toKeyScalar } from '../tuples.js';
+import { AFTER_NULL, isDate, toKeyScalar } from '../tuples.js';
 import { type BoundTypeChecker, type CheckedLookup, provesType } from './bound-types.js';
 import type { KeyPart } from './conditions.js';
 import { ignoreDenial, peekEntry, peekRange } from './peek.js';
@@ -33,7 +33,15 @@ function listVariants(value: KeyPart): KeyPart[] {
   return [`a${text}`, text.replace(/[\da-z]/i, (first) => (first === '1' ? '2' : '1'))];
 }
 
-const toPlainSpelling = (text: string): string => text.normalize('NFKC').trim().toUpperCase();
+/** Neither case alone joins all spellings, as of ß and ẞ. The lower case of İ keeps its dot as a mark. */
+function toPlainSpelling(text: string): string {
+  return text.normalize('NFKC').trim().toLowerCase().toUpperCase().normalize('NFKD').replaceAll('\u0307', '');
+}
+
+function isSpellingOf(text: string, element: unknown): boolean {
+  if (isDate(element)) return element.getTime() === Date.parse(text);
+  return typeof element === 'string' && toPlainSpelling(element) === toPlainSpelling(text);
+}
 
 export class MissResolver {
   readonly #bucket: StructureBucket;
@@ -137,23 +145,18 @@ export class MissResolver {
   }
 
   /** A schema may drop elements and add its own, so only the spelling shows which one stands for the value. */
-  async #convertElement(row: StoredFields, field: IndexField, value: KeyPart): Promise<string | undefined> {
+  async #convertElement(row: StoredFields, field: IndexField, value: KeyPart): Promise<KeyPart | undefined> {
     if (typeof value !== 'string') return undefined;
-    // The schema may need several elements, or distinct ones. The value can equal only one of those, so one of two positions fits.
-    for (const input of [
-      field.withValue(row, value),
-      field.withValueInAll(row, value),
-      field.withValueAt(row, 0, value),
-      field.withValueAt(row, 1, value),
-    ]) {
+    const isSame = (element: unknown): boolean => isSpellingOf(value, element);
+    // The schema may need several elements, distinct ones, or a certain one. If the sample has the value, it takes that place.
+    const own = field.listValues(row).findIndex(isSame);
+    const mixed = (own < 0 ? [0, 1] : [own]).map((at) => field.withValueAt(row, at, value));
+    for (const input of [field.withValue(row, value), field.withValueInAll(row, value), ...mixed]) {
       const output = await this.#format.tryParse(copyPlainData(input));
-      if (output === undefined) continue;
-      const texts = field
-        .listValues(output)
-        .map(toKeyScalar)
-        .filter((read) => typeof read === 'string');
-      const [read, other] = new Set(texts.filter((text) => toPlainSpelling(text) === toPlainSpelling(value)));
-      return other === undefined && read !== value ? read : undefined;
+      const [read, other] = new Set(output && field.listValues(output).filter(isSame).map(toKeyScalar));
+      if (output === undefined || read === undefined) continue;
+      if (read === value || other !== undefined) return undefined;
+      return (await this.#format.hasFallback(row, field, output)) ? undefined : read;
     }
     return undefined;
   }
