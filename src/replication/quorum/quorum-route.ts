@@ -87,7 +87,7 @@ export interface QuorumRouteParts {
   readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
   readonly membership: Pick<Membership, 'reachable'>;
   readonly diskSpace: DiskSpaceStatus;
-  readonly sets: Pick<ReplicaSets, 'of' | 'listServingReplicas'>;
+  readonly sets: Pick<ReplicaSets, 'at' | 'listServingReplicas'>;
   readonly buckets: RoutedBuckets;
   readonly firstContact: Pick<FirstContact, 'isOver' | 'hold'>;
 }
@@ -261,9 +261,10 @@ class RoutedQuery implements RemoteQuery {
 
   sendNext(): void {
     const next = this.#candidates.shift();
-    if (next !== undefined) this.#parts.queries.send(next, this.#region, this);
-    // Replicas with a newer map reject the read. That map may have arrived since it was sent; otherwise the read waits for it.
-    else if (this.#parts.buckets.epoch !== this.#epoch) this.#again();
+    // A frame has the sender's current epoch, so a replica could not tell that the region is one of an earlier map.
+    if (this.#parts.buckets.epoch !== this.#epoch) this.#again();
+    else if (next !== undefined) this.#parts.queries.send(next, this.#region, this);
+    // Replicas with a newer map reject nodes that do not know it, so the read waits for that map.
     else if (!this.#parts.buckets.postpone(this.#again, this.#giveUp, this.#isRejected)) this.#giveUp();
   }
 
@@ -284,11 +285,21 @@ export class QuorumRoute implements Route {
   }
 
   submit(request: Request): void {
-    const { firstContact } = this.#parts;
-    if (!firstContact.isOver && firstContact.hold(() => this.submit(request))) return;
+    if (!this.#parts.firstContact.isOver && this.#holdForFirstContact(request)) return;
     const { definition, args } = request;
     const behindMs = this.#parts.clientClock.behindClusterMs(definition, args);
     this.submitTranslated(behindMs === 0 ? request : onClusterTime(request, behindMs));
+  }
+
+  #holdForFirstContact(request: Request): boolean {
+    const { firstContact, buckets } = this.#parts;
+    const { epoch } = buckets;
+    return firstContact.hold(() => {
+      // A newer map may have further groups, which only the router can ask.
+      if (request.definition.scope === 'all-groups' && buckets.epoch !== epoch)
+        request.completion.complete(SLOT_MOVED);
+      else this.submit(request);
+    });
   }
 
   /** Like `submit`, for a request whose absolute times are already in cluster time. */
@@ -329,7 +340,7 @@ export class QuorumRoute implements Route {
       );
       return;
     }
-    const replicas = this.#parts.sets.of(this.#group, request.bucket.id, key);
+    const replicas = this.#parts.sets.at(computeSlot(key), request.bucket.id);
     const r = chosen(request.quorum, 'r', policy.r, replicas);
     if (r > countReplicas(replicas)) refuseCount(request, 'r', replicas);
     else if (this.#parts.buckets.missesReplicaChange && (r > 1 || !replicas.includesSelf))
@@ -355,7 +366,7 @@ export class QuorumRoute implements Route {
       completion.complete(ErrorReply.of('OVERLOADED', 'too much data is waiting to be written to disk'));
       return;
     }
-    const replicas = this.#parts.sets.of(this.#group, bucket.id, write.key);
+    const replicas = this.#parts.sets.at(computeSlot(write.key), bucket.id);
     const w = chosen(request.quorum, 'w', policy.w, replicas);
     if (w > countReplicas(replicas)) refuseCount(request, 'w', replicas);
     else if (this.#parts.buckets.missesReplicaChange) completion.complete(MAP_NOT_STORED);

@@ -3,7 +3,7 @@
  * that this node holds itself.
  *
  * During a change of replicas (`cluster/replica-changes.ts`) the slots of a group form several regions. Otherwise each group is
- * one region, and the slot of a request does not matter.
+ * one region. A request may have been given to its group under an earlier map, so only its slot decides on its replicas.
  */
 import { computeSlot, hash32, keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
 import { bucketsByNumber, type ClusterMap, type FormerCounts } from '../../cluster/map.js';
@@ -78,15 +78,6 @@ export class ReplicaSets {
     this.#givenUp = map.nodes.filter(({ givenUp }) => givenUp === true).map(({ id }) => id);
     this.#forgetDropped();
     if (this.#known.size > MAX_KEPT_SETS) this.#known.clear();
-  }
-
-  /** Returns the replicas of a key in one of the group's slots. */
-  of(group: number, bucketId: number, key: Buffer): ReplicaSet {
-    const regions = this.#listRegions(group);
-    const region = regions.length === 1 ? regions[0] : this.#regionAt(computeSlot(key));
-    return region === undefined
-      ? EMPTY_REPLICA_SET
-      : (region.sets.get(bucketId) ?? this.#make(region, bucketId));
   }
 
   at(slot: number, bucketId: number): ReplicaSet {

@@ -56,7 +56,7 @@ class Fixture {
       queries: { send: (to, _group, request) => this.asked.push({ to, question: request }) },
       self: 'n1',
       sets: {
-        of: () => setOf(this.members),
+        at: () => setOf(this.members),
         listServingReplicas: () => [{ region: 1, slotsDigest: 0, members: this.members }],
       },
       clientClock: { behindClusterMs: () => 0 },

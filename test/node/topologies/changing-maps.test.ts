@@ -1,5 +1,5 @@
 /**
- * Listings of an eventual bucket stay whole while its replicas change. On a ring, a change that has ended begins again when an earlier
+ * Requests to an eventual bucket that meet a change of the map. On a ring, a change of replicas that has ended begins again when an earlier
  * change of the map turns up.
  */
 import { describe, expect, test } from 'vitest';
@@ -126,20 +126,21 @@ test.each([
 
 async function fillFounders(world: NodeWorld, founders: number, options: StartOptions) {
   const join = world.machines.slice(0, founders).map(({ address }) => address);
-  const start = (number: number) => world.start(number, { ...options, buckets: [BUCKET], join });
+  const start = (number: number, own: StartOptions = {}) =>
+    world.start(number, { ...options, buckets: [BUCKET], join, ...own });
   const nodes: Node[] = [];
   for (let number = 0; number < founders; number++) nodes.push(await start(number));
   await world.until('the founders serve', () => nodes.every(({ status }) => status.ready()));
   for (const key of KEYS) expect(await world.run(nodes[0]!, ['SET', key, 'v'])).toBe('+OK');
   await world.pass(1000);
-  return { nodes, startNewcomer: () => start(founders) };
+  return { nodes, start };
 }
 
 describe.each(['chord', 'managed'] as const)('in the topology %s', (topology) => {
   test('SCAN and DBSIZE succeed when the map changes while they wait for a replica', async () => {
     const world = new NodeWorld('a', 3);
-    const { nodes, startNewcomer } = await fillFounders(world, 2, { topology, replicas: 2 });
-    nodes.push(await startNewcomer());
+    const { nodes, start } = await fillFounders(world, 2, { topology, replicas: 2 });
+    nodes.push(await start(2));
     await world.until('the join has begun', () => nodes.every(isChanging));
     const results = new Set<unknown>();
     const repeat = async (list: () => Promise<unknown>): Promise<void> => {
@@ -155,12 +156,52 @@ describe.each(['chord', 'managed'] as const)('in the topology %s', (topology) =>
 
   test('DBSIZE does not need a newcomer that has died before it got any slot', async () => {
     const world = new NodeWorld('a', 4);
-    const { nodes, startNewcomer } = await fillFounders(world, 3, { topology, replicas: 1 });
-    await startNewcomer();
+    const { nodes, start } = await fillFounders(world, 3, { topology, replicas: 1 });
+    await start(3);
     await world.until('the newcomer is in the map', () => nodes[0]!.status.map()!.nodes.length === 4);
     world.crash(3);
     await world.pass(5000);
     expect(await world.run(nodes[0]!, ['DBSIZE'])).toBe(KEYS.length);
+  });
+
+  test('DBSIZE combines no counts of two maps while a node leaves at level 5', async () => {
+    const world = new NodeWorld('a', 6);
+    const release = { version: '0.9.0', lowestLevel: 5, highestLevel: 5 };
+    const { nodes, start } = await fillFounders(world, 4, { topology, replicas: 3, release });
+    const staying = nodes.with(3, await start(5, { roles: ['coordinator'] }));
+    await world.until('the coordinator serves', () => staying[3]!.status.ready());
+    await world.pass(1000);
+    const sizes: (readonly Reply[])[] = [];
+    const removal = nodes[0]!.admin.nodes.remove('n4');
+    await world.until('the change has begun', () => staying.some(isChanging));
+    while (staying.some(isChanging)) {
+      sizes.push(...staying.map((node) => world.submit(node, ['DBSIZE'])));
+      await world.pass(0.5);
+    }
+    await world.settled(removal);
+    await world.until('all have replied', () => sizes.every(({ length }) => length > 0));
+    expect(new Set(sizes.flat().map((reply) => plain(reply)))).toEqual(new Set([KEYS.length]));
+  });
+
+  test('a node that has missed a join uses the new map for the requests that it has held at its start', async () => {
+    const world = new NodeWorld('a', 5);
+    const { nodes, start } = await fillFounders(world, 3, { topology, replicas: 1 });
+    const away = await start(4, { roles: ['coordinator'] });
+    await world.until('the coordinator serves', () => away.status.ready());
+    await world.settled(away.stop());
+    world.ended(4);
+    await start(3);
+    await world.pass(4000);
+    expect(nodes[0]!.status.map()).toMatchObject({ nodes: { length: 5 }, replicas: { begun: 0 } });
+    const back = await start(4, { roles: ['coordinator'] });
+    await world.until('it takes requests', () => world.submit(back, ['DBSIZE']).length === 0);
+    const replies = [['DBSIZE'], ...KEYS.map((key) => ['SET', key, 'new'])].map((words) =>
+      world.submit(back, words),
+    );
+    await world.until('all have replied', () => replies.every(({ length }) => length > 0));
+    expect(replies.flat().map((reply) => plain(reply))).toEqual([KEYS.length, ...KEYS.map(() => '+OK')]);
+    await world.pass(3000);
+    expect(await world.run(nodes[0]!, ['MGET', ...KEYS])).toEqual(KEYS.map(() => 'new'));
   });
 });
 
