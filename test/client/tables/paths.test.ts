@@ -349,6 +349,12 @@ test.each<[string, z.ZodType<string[], string[]>, string, string]>([
     'Admin',
   ],
   [
+    'an element of every row that has its spelling',
+    z.array(z.string()).transform((roles) => ['user', ...roles.filter((role) => role === 'admin')]),
+    'USER',
+    'admin',
+  ],
+  [
     'an element of an enum',
     ROLES.transform((roles) => ['user', ...roles.filter((role) => role === 'admin')]),
     'retired',

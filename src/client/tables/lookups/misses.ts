@@ -147,16 +147,32 @@ export class MissResolver {
   /** A schema may drop elements and add its own, so only the spelling shows which one stands for the value. */
   async #convertElement(row: StoredFields, field: IndexField, value: KeyPart): Promise<KeyPart | undefined> {
     if (typeof value !== 'string') return undefined;
-    const isSame = (element: unknown): boolean => isSpellingOf(value, element);
     // The schema may need several elements, distinct ones, or a certain one. If the sample has the value, it takes that place.
-    const own = field.listValues(row).findIndex(isSame);
-    const mixed = (own < 0 ? [0, 1] : [own]).map((at) => field.withValueAt(row, at, value));
-    for (const input of [field.withValue(row, value), field.withValueInAll(row, value), ...mixed]) {
-      const output = await this.#format.tryParse(copyPlainData(input));
-      const [read, other] = new Set(output && field.listValues(output).filter(isSame).map(toKeyScalar));
-      if (output === undefined || read === undefined) continue;
-      if (read === value || other !== undefined) return undefined;
-      return (await this.#format.hasFallback(row, field, output)) ? undefined : read;
+    const own = field.listValues(row).findIndex((element) => isSpellingOf(value, element));
+    for (const place of [
+      (text: string) => field.withValue(row, text),
+      (text: string) => field.withValueInAll(row, text),
+      ...(own < 0 ? [0, 1] : [own]).map((at) => (text: string) => field.withValueAt(row, at, text)),
+    ]) {
+      const probe = async (text: string) => {
+        const output = await this.#format.tryParse(copyPlainData(place(text)));
+        const elements = output === undefined ? [] : field.listValues(output);
+        const spellings = new Set(elements.filter((element) => isSpellingOf(text, element)).map(toKeyScalar));
+        return {
+          all: elements.map(toKeyScalar),
+          spellings,
+          isConverted: spellings.size === 1 && !spellings.has(text),
+        };
+      };
+      const { spellings, isConverted } = await probe(value);
+      if (spellings.size === 0) continue;
+      if (!isConverted) return undefined;
+      // If other values give that element too, the schema has added it, unless it is seen to convert them.
+      const [read] = spellings;
+      const others = await Promise.all(listVariants(value).map(String).map(probe));
+      const isAdded =
+        others.some(({ all }) => all.includes(read)) && !others.some((other) => other.isConverted);
+      return isAdded ? undefined : read;
     }
     return undefined;
   }
