@@ -24,6 +24,7 @@ import { RecordDamaged } from '../../engine/repair/damage.js';
 import { LOST_NOTES_NOTE } from '../../engine/repair/note-loss.js';
 import type { Env } from '../../env/env.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
@@ -739,6 +740,10 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     return (
       this.#opened?.store.buckets.has(bucketId) === true && !this.#options.known.hasUnstoredDrop(bucketId)
     );
+  }
+
+  getBucket(bucketId: number): BucketDescription | undefined {
+    return this.#opened?.store.buckets.get(bucketId);
   }
 
   getUnstoredFlush(bucketId: number): number {

@@ -216,7 +216,13 @@ export class QuorumReplica implements Driven {
 
   /** Called when the replicas of some keys have changed. */
   replicasChanged(): void {
+    // Requests that have not started have their former replicas too. They are repeated behind those that have started.
+    const waiting = this.#submitted;
+    this.#submitted = [];
     this.#core.replicasChanged();
+    for (const request of waiting)
+      if (request.kind === 'read') request.failed('moved');
+      else request.written({ ok: false, reason: 'moved' });
     this.#demandIteration();
   }
 

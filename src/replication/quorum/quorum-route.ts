@@ -4,6 +4,7 @@
  *
  * Invariants:
  * - a request is completed exactly once, and always before the deadline of the core or of the queries;
+ * - a request uses the replicas and the policy of the map in use when it starts, whichever map it was submitted under;
  * - a replica that is being filled after the loss of its disk answers no reads over many keys, neither its own nor those of other
  *   nodes;
  * - commands that read before they write are rejected, because concurrent writers would silently lose each other's changes.
@@ -16,7 +17,7 @@ import { computeSlot } from '../../base/slots.js';
 import type { CommandDefinition } from '../../commands/definition.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import { admitReply } from '../../keyspace/reply-admission.js';
-import type { QuorumPolicy } from '../../keyspace/types.js';
+import type { BucketDescription, QuorumPolicy } from '../../keyspace/types.js';
 import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type {
@@ -67,6 +68,8 @@ interface RoutedBuckets {
   readonly timeMs: number;
   /** Returns whether this bucket is open here, and not known to be dropped. */
   knows(bucketId: number): boolean;
+  /** Returns the bucket as the map in use describes it. */
+  getBucket(bucketId: number): BucketDescription | undefined;
   /** Returns the version of a flush that the records here do not reflect until its map is stored, or 0. */
   getUnstoredFlush(bucketId: number): number;
   /** Waits for a newer map. Returns false when none is expected. */
@@ -303,8 +306,11 @@ export class QuorumRoute implements Route {
   }
 
   /** Like `submit`, for a request whose absolute times are already in cluster time. */
-  submitTranslated(request: Request): void {
-    const { bucket, definition } = request;
+  submitTranslated(submitted: Request): void {
+    // The bucket's quorums or its TTL may have changed while the request waited.
+    const bucket = this.#parts.buckets.getBucket(submitted.bucket.id) ?? submitted.bucket;
+    const request = bucket === submitted.bucket ? submitted : { ...submitted, bucket };
+    const { definition } = request;
     const policy = bucket.quorum;
     if (policy === undefined) {
       request.completion.complete(

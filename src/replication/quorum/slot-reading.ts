@@ -10,6 +10,7 @@
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
+import type { QuorumPolicy } from '../../keyspace/types.js';
 import { SELF, toMemberBit } from '../../protocol/quorum/replica-parts.js';
 import { isDead, type ReplicaSet } from '../../protocol/quorum/types.js';
 import type { RepairContents } from '../../store/eventual/repair-contents.js';
@@ -65,22 +66,25 @@ export function readHeldSlots(
   return response.take();
 }
 
-/** Returns whether the replicas that have `responders` are certain to include one of the `w` that acknowledged any write. */
+/**
+ * Returns whether the replicas that have `responders` are certain to include one of the `w` that acknowledged any write. Fewer than
+ * min(r, w) may all have missed a change of replicas (`cluster/replica-changes.ts`), and the writes since.
+ */
 export function haveEveryWrite(
   { members, others, includesSelf, parts }: ReplicaSet,
   responders: ReadonlySet<string>,
-  w: number,
+  policy: Pick<QuorumPolicy, 'r' | 'w'>,
 ): boolean {
-  const enough = (count: number, size: number, needed: number): boolean =>
-    count >= size - Math.min(size, needed) + 1;
-  if (parts === undefined) return enough(responders.size, members.length, w);
+  const enough = (count: number, size: number, r: number, w: number): boolean =>
+    count >= Math.max(size - Math.min(size, w) + 1, Math.min(size, r, w));
+  if (parts === undefined) return enough(responders.size, members.length, policy.r, policy.w);
   let bits = 0;
   for (const [index, other] of others.entries()) if (responders.has(other)) bits |= toMemberBit(index);
   if (includesSelf && members.some((id) => !others.includes(id) && responders.has(id))) bits |= SELF;
   return parts.every((part) => {
     let count = 0;
     for (let left = bits & part.members; left !== 0; left &= left - 1) count++;
-    return enough(count, part.size, part.w ?? w);
+    return enough(count, part.size, part.r ?? policy.r, part.w ?? policy.w);
   });
 }
 

@@ -314,7 +314,7 @@ export class BackupRun {
           }
         }),
       );
-      if (haveEveryWrite(replicas, new Set(responses.keys()), quorum.w))
+      if (haveEveryWrite(replicas, new Set(responses.keys()), quorum))
         return mergeResponses([...responses.values()], quorum.flushedThrough ?? 0, this.#timeMs);
       if (env.clock.monotonicMs() >= untilMs)
         throw new QuoinError(

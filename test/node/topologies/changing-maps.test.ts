@@ -7,6 +7,7 @@ import type { BucketSpecification } from '../../../src/cluster/map.js';
 import type { Reply } from '../../../src/keyspace/reply.js';
 import type { Node } from '../../../src/node/node.js';
 import { ReplicaSets } from '../../../src/replication/quorum/replica-sets.js';
+import { readBackup } from '../../../src/services/backup/format.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { plain } from '../../support/nodes/test-machine.js';
 
@@ -127,7 +128,7 @@ test.each([
 async function fillFounders(world: NodeWorld, founders: number, options: StartOptions) {
   const join = world.machines.slice(0, founders).map(({ address }) => address);
   const start = (number: number, own: StartOptions = {}) =>
-    world.start(number, { ...options, buckets: [BUCKET], join, ...own });
+    world.start(number, { buckets: [BUCKET], ...options, join, ...own });
   const nodes: Node[] = [];
   for (let number = 0; number < founders; number++) nodes.push(await start(number));
   await world.until('the founders serve', () => nodes.every(({ status }) => status.ready()));
@@ -215,4 +216,50 @@ test('a page of SCAN that is repeated in a former group asks the replicas of its
   const list = (group: number) => sets.listServingReplicas(group, map.buckets[0]!.id, 0);
   expect(list(owner)).toMatchObject([{ members: [expect.any(String)] }]);
   expect(list(former)).toEqual(list(owner));
+});
+
+test('writes that a node holds at its start get the TTL that the bucket has by then', async () => {
+  const world = new NodeWorld('a', 4);
+  const { nodes, start } = await fillFounders(world, 3, { buckets: [{ ...BUCKET, ttlMs: 2000 }] });
+  const away = await start(3, { roles: ['coordinator'] });
+  await world.until('the coordinator serves', () => away.status.ready());
+  await world.settled(away.stop());
+  world.ended(3);
+  await world.settled(nodes[0]!.admin.buckets.update('default', { ttlMs: 0 }));
+  await world.pass(500);
+  const back = await start(3, { roles: ['coordinator'] });
+  await world.until('it takes requests', () => world.submit(back, ['DBSIZE']).length === 0);
+  expect(await world.run(back, ['SET', 'kept', 'v'])).toBe('+OK');
+  await world.pass(2500);
+  expect(await world.run(nodes[0]!, ['GET', 'kept'])).toBe('v');
+});
+
+test('writes of one client keep their order when the map changes before the last has started', async () => {
+  const world = new NodeWorld('a', 4);
+  const { nodes, start } = await fillFounders(world, 3, { buckets: [{ ...BUCKET, quorum: { r: 2, w: 2 } }] });
+  const [node, client] = [nodes[1]!, {}];
+  await start(3);
+  const writes: (readonly Reply[])[] = [];
+  await world.until('the join has begun', () => {
+    if (isChanging(node)) return true;
+    writes.push(world.submit(node, ['SET', 'last', writes.length + 1], { client }));
+    return false;
+  });
+  await world.until('all have replied', () => writes.every(({ length }) => length > 0));
+  expect(await world.run(node, ['GET', 'last'])).toBe(String(writes.length));
+});
+
+test('a backup fails at a former replica that is cut off, although each write needs all replicas', async () => {
+  const world = new NodeWorld('a', 4);
+  const buckets = [{ ...BUCKET, quorum: { n: 3, r: 2, w: 3 } }];
+  const { nodes, start } = await fillFounders(world, 3, { topology: 'chord', buckets });
+  await world.settled(nodes[2]!.stop());
+  world.ended(2);
+  await start(3);
+  await world.pass(5000);
+  world.separate([2], [0, 1, 3]);
+  const former = await start(2);
+  await world.pass(1500);
+  const chunks = Array.fromAsync(readBackup(former.admin.backups.make({})));
+  await expect(world.settled(chunks)).rejects.toThrow('too few replicas');
 });

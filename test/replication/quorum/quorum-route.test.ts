@@ -70,6 +70,10 @@ class Fixture {
     return this.known;
   }
 
+  getBucket(): undefined {
+    return undefined;
+  }
+
   getUnstoredFlush(): number {
     return 0;
   }
