@@ -375,12 +375,15 @@ test.each<[string, z.ZodType<string[], string[]>, string, string]>([
   },
 );
 
-test('an invalid element does not stand for a fallback with its spelling', async () => {
-  const User = z.object({ id: z.int(), roles: z.array(z.enum(['user', 'admin']).catch('user')) });
-  const users = bucket.table('users', User, { key, indexes: { byRole: { fields: ['roles[]'] } } });
-  await users.insert({ id: 1, roles: ['user'] });
-  expect(await users.index('byRole').count({ where: { 'roles[]': 'USER' } })).toBe(0);
-});
+test.each(['user', 'гость'])(
+  'an invalid element does not stand for the fallback %s, which has its spelling',
+  async (role) => {
+    const User = z.object({ id: z.int(), roles: z.array(z.enum([role, 'admin']).catch(role)) });
+    const users = bucket.table('users', User, { key, indexes: { byRole: { fields: ['roles[]'] } } });
+    await users.insert({ id: 1, roles: [role] });
+    expect(await users.index('byRole').count({ where: { 'roles[]': role.toUpperCase() } })).toBe(0);
+  },
+);
 
 test('each of three distinct elements is found as it was written, in any alphabet', async () => {
   const stops = NAMES.min(3).refine((names) => new Set(names).size === names.length);

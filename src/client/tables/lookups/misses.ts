@@ -30,7 +30,11 @@ function listVariants(value: KeyPart): KeyPart[] {
   if (typeof value === 'boolean') return [!value];
   if (typeof value === 'number') return [value + 1, value - 1, value * 2];
   const text = String(value);
-  return [`a${text}`, text.replace(/[\da-z]/i, (first) => (first === '1' ? '2' : '1'))];
+  return [
+    `a${text}`,
+    text.replace(/[\da-z]/i, (first) => (first === '1' ? '2' : '1')),
+    text.replace(/\p{L}/u, (first) => String.fromCodePoint(first.codePointAt(0)! + 1)),
+  ].filter((variant) => !isSpellingOf(text, variant));
 }
 
 /** Neither case alone joins all spellings, as of ß and ẞ. The lower case of İ keeps its dot as a mark. */
