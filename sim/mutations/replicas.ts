@@ -1,7 +1,7 @@
 /** Planted bugs in eventual buckets whose replicas change (see `index.ts`). */
 import type { ReplicaSet } from '../../src/protocol/quorum/types.js';
 import { ReplicaSets } from '../../src/replication/quorum/replica-sets.js';
-import { patchMethod, undoAll } from '../patch.js';
+import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import type { Mutation } from './mutation.js';
 
@@ -41,24 +41,14 @@ function withoutTheOld(): () => void {
     changed.set(set, known);
     return known;
   };
-  return undoAll([
-    patchMethod(
-      ReplicaSets.prototype,
-      'of',
-      (original) =>
-        function (this: ReplicaSets, group, bucketId, key) {
-          return newOnly(original.call(this, group, bucketId, key));
-        },
-    ),
-    patchMethod(
-      ReplicaSets.prototype,
-      'at',
-      (original) =>
-        function (this: ReplicaSets, slot, bucketId) {
-          return newOnly(original.call(this, slot, bucketId));
-        },
-    ),
-  ]);
+  return patchMethod(
+    ReplicaSets.prototype,
+    'at',
+    (original) =>
+      function (this: ReplicaSets, slot, bucketId) {
+        return newOnly(original.call(this, slot, bucketId));
+      },
+  );
 }
 
 export const REPLICA_MUTATIONS: readonly Mutation[] = [

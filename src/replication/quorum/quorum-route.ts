@@ -309,7 +309,7 @@ export class QuorumRoute implements Route {
   submitTranslated(submitted: Request): void {
     // The bucket's quorums or its TTL may have changed while the request waited.
     const bucket = this.#parts.buckets.getBucket(submitted.bucket.id) ?? submitted.bucket;
-    const request = bucket === submitted.bucket ? submitted : { ...submitted, bucket };
+    const request = bucket === submitted.bucket ? submitted : withBucket(submitted, bucket);
     const { definition } = request;
     const policy = bucket.quorum;
     if (policy === undefined) {
@@ -436,6 +436,12 @@ export class QuorumRoute implements Route {
       query.onReply(buckets.serve(serving.region, query));
     } else query.sendNext();
   }
+}
+
+function withBucket(request: Request, bucket: BucketDescription): Request {
+  // Replicas may have the first attempt, and would reject another expiry under the same version.
+  const keepsTtl = request.completion instanceof AfterMove && request.session?.version !== undefined;
+  return { ...request, bucket: keepsTtl ? { ...bucket, ttlMs: request.bucket.ttlMs } : bucket };
 }
 
 function onClusterTime(request: Request, behindMs: number): Request {

@@ -40,6 +40,9 @@ class Fixture {
   /** Writes that had been submitted when the replica was told to begin. */
   begun = 0;
   known = true;
+  /** The bucket as a newer map describes it. */
+  current: BucketDescription | undefined;
+  session: Request['session'];
   isFilling = false;
   readonly epoch = 1;
   readonly timeMs = 1_800_000_000_000;
@@ -70,8 +73,8 @@ class Fixture {
     return this.known;
   }
 
-  getBucket(): undefined {
-    return undefined;
+  getBucket(): BucketDescription | undefined {
+    return this.current;
   }
 
   getUnstoredFlush(): number {
@@ -103,7 +106,7 @@ class Fixture {
       completion: { complete: (reply: Reply) => replies.push(plain(reply)) },
       consistency: 'linearizable',
       ordered: false,
-      session: undefined,
+      session: this.session,
       quorum,
     });
     return replies;
@@ -246,6 +249,17 @@ describe('a request whose replica set has changed', () => {
     fixture.submit(['GET', 'a']);
     fixture.reads[0]!.failed('moved');
     expect(fixture.resubmitted).toHaveLength(2);
+  });
+
+  test("gets the bucket's new w, and keeps its expiry if it has a version of its client", () => {
+    const fixture = new Fixture();
+    fixture.session = { session: '0'.repeat(16), sequence: 1, acknowledgedBelow: 1, version: 8192 };
+    fixture.submit(['SET', 'a', 'x'], { ...quorumBucket(1), ttlMs: 1000 });
+    const first = fixture.writes[0]!;
+    fixture.current = { ...quorumBucket(1, 'memory', { w: 3 }), ttlMs: 2000 };
+    first.written({ ok: false, reason: 'moved' });
+    fixture.route.submitTranslated(fixture.resubmitted[0]!);
+    expect(fixture.writes[1]).toMatchObject({ w: 3, expiresAtMs: first.expiresAtMs });
   });
 
   test.each([true, false])('counts the key that the first attempt of a DEL has found: %s', (existed) => {
