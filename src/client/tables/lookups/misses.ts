@@ -34,7 +34,7 @@ function listVariants(value: KeyPart): KeyPart[] {
     `a${text}`,
     text.replace(/[\da-z]/i, (first) => (first === '1' ? '2' : '1')),
     text.replace(/\p{L}/u, (first) => String.fromCodePoint(first.codePointAt(0)! + 1)),
-  ].filter((variant) => !isSpellingOf(text, variant));
+  ].filter((variant) => !isSpelledAlike(text, variant));
 }
 
 /** Neither case alone joins all spellings, as of ß and ẞ. The lower case of İ keeps its dot as a mark. */
@@ -42,7 +42,7 @@ function toPlainSpelling(text: string): string {
   return text.normalize('NFKC').trim().toLowerCase().toUpperCase().normalize('NFKD').replaceAll('\u0307', '');
 }
 
-function isSpellingOf(text: string, element: unknown): boolean {
+function isSpelledAlike(text: string, element: unknown): boolean {
   if (isDate(element)) return element.getTime() === Date.parse(text);
   return typeof element === 'string' && toPlainSpelling(element) === toPlainSpelling(text);
 }
@@ -152,7 +152,7 @@ export class MissResolver {
   async #convertElement(row: StoredFields, field: IndexField, value: KeyPart): Promise<KeyPart | undefined> {
     if (typeof value !== 'string') return undefined;
     // The schema may need several elements, distinct ones, or a certain one. If the sample has the value, it takes that place.
-    const own = field.listValues(row).findIndex((element) => isSpellingOf(value, element));
+    const own = field.listValues(row).findIndex((element) => isSpelledAlike(value, element));
     for (const place of [
       (text: string) => field.withValue(row, text),
       (text: string) => field.withValueInAll(row, text),
@@ -161,7 +161,9 @@ export class MissResolver {
       const probe = async (text: string) => {
         const output = await this.#format.tryParse(copyPlainData(place(text)));
         const elements = output === undefined ? [] : field.listValues(output);
-        const spellings = new Set(elements.filter((element) => isSpellingOf(text, element)).map(toKeyScalar));
+        const spellings = new Set(
+          elements.filter((element) => isSpelledAlike(text, element)).map(toKeyScalar),
+        );
         return {
           all: elements.map(toKeyScalar),
           spellings,
