@@ -6,7 +6,7 @@ import type { Driver } from './driver.js';
 import { StallWatch } from './stall-watch.js';
 
 /** A disk hangs when a write to the log takes longer than this number of election time-outs. */
-const HANG_ELECTION_TIMEOUTS = 4;
+export const HANG_ELECTION_TIMEOUTS = 4;
 /** Under high load, writes on all nodes occasionally wait for a checkpoint, which takes longer. */
 const CHECKPOINT_HANG_ELECTION_TIMEOUTS = 15;
 

@@ -119,6 +119,42 @@ describe.each(variants(['interval', 'never'] as const))('with storage.sync: %s',
   });
 });
 
+test.each(['leader', 'follower'])(
+  'a member that needs a snapshot completes the majority when the disk of the %s hangs',
+  async (hanging) => {
+    onTestFinished(changeLimits({ retainedLogEntries: 0 }));
+    const options: StartOptions = { sync: 'interval', checkpointIntervalMs: 300 };
+    const { world, nodes } = await worldOf(`hanging ${hanging}`, options);
+    const { data, status } = nodes[0]!;
+    const bucket = data.bucketByName('default')!;
+    const { group } = data.locate(bucket.slot!, bucket);
+    const findLeader = (): number =>
+      Number(
+        status
+          .groupStatus()
+          .find((one) => one.group === group)
+          ?.leader?.slice(1),
+      ) - 1;
+    await world.pass(3000);
+    const leader = findLeader();
+    const [follower, absent] = [(leader + 1) % 3, (leader + 2) % 3];
+    world.crash(absent, 'keep');
+    for (let round = 0; round < 8; round++) {
+      for (let value = 0; value < 20; value++) await world.run(nodes[leader]!, ['SET', 'key', value]);
+      await world.pass(5000);
+    }
+    const requests = vi.spyOn(SlotServer.prototype, 'handleRequest').mockImplementation(() => {});
+    onTestFinished(() => requests.mockRestore());
+    const behind = await world.start(absent, options);
+    await world.until('the transfer has begun', () => requests.mock.calls.length > 0);
+    expect(await world.run(nodes[leader]!, ['SET', 'key', 'acknowledged'])).toBe('+OK');
+    world.machines[hanging === 'leader' ? leader : follower]!.disk.hang();
+    requests.mockRestore();
+    await world.until('the member has its state', () => behind.status.ready(), 12_000);
+    expect(await world.run(behind, ['GETSET', 'key', 'new'])).toBe('acknowledged');
+  },
+);
+
 test('a node that has lost power does not help to elect one that was cut off', async () => {
   const { world, nodes } = await worldOf('cut off');
   cutOff(world, 2);

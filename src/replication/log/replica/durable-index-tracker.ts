@@ -10,7 +10,8 @@
  * to there. A leader proposes an entry without data when a member waits for it.
  *
  * No such entry commits while the majority needs a member that waits for a snapshot. That member then counts as a holder of the
- * entries that the snapshot replaces, since it votes with them from its next checkpoint on.
+ * entries that the snapshot replaces, since it votes with them from its next checkpoint on. A member whose disk hangs still
+ * responds, so the leader finds that it needs the waiting one only when its entry is overdue.
  *
  * If nothing may be lost, all entries are synced first. This applies to group 0, and to protocols that do not tolerate such
  * losses.
@@ -29,6 +30,8 @@ export interface DurableIndexTrackerOptions {
   readonly baseIndex: number;
   /** Whether a committed entry of this group may be lost. */
   readonly mayForget: boolean;
+  /** A member's disk hangs if it has not synced an entry in this time. */
+  readonly hangMs: number;
 }
 
 /** A leader that sends a snapshot. */
@@ -43,15 +46,18 @@ interface SendingLeader {
 export class DurableIndexTracker {
   readonly #log: WriteAheadLog;
   readonly mayForget: boolean;
+  readonly #hangMs: number;
   #index: number;
   #wanted = 0;
   #proposed = 0;
+  #proposedAtMs = 0;
   /** The last appended entry that members sync before they acknowledge it. */
   #syncingIndex = 0;
 
-  constructor({ log, baseIndex, mayForget }: DurableIndexTrackerOptions) {
+  constructor({ log, baseIndex, mayForget, hangMs }: DurableIndexTrackerOptions) {
     this.#log = log;
     this.mayForget = mayForget;
+    this.#hangMs = hangMs;
     this.#index = baseIndex;
   }
 
@@ -93,11 +99,14 @@ export class DurableIndexTracker {
     index: number,
     leader: SendingLeader,
     isReceiving: (member: MemberId) => boolean,
+    nowMs: number,
   ): boolean {
     const { term, configuration, matchIndexes, activePeers } = leader.status();
     const voters = new VoterSet(configuration.voters, configuration.outgoing);
-    if (voters.hasMajority((id) => id === leader.member || (activePeers.has(id) && !isReceiving(id))))
-      return false;
+    const isOverdue = this.#proposed > leader.appliedIndex && nowMs - this.#proposedAtMs > this.#hangMs;
+    const responds = (id: MemberId): boolean =>
+      id === leader.member || (activePeers.has(id) && !isReceiving(id));
+    if (!isOverdue && voters.hasMajority(responds)) return false;
     const hasSynced = (id: MemberId): boolean =>
       id === leader.member ? leader.isSynced : (matchIndexes.get(id) ?? 0) >= this.#syncingIndex;
     return (
@@ -118,8 +127,9 @@ export class DurableIndexTracker {
     return this.index < this.#wanted && this.#proposed <= appliedIndex;
   }
 
-  proposed(index: number): void {
+  proposed(index: number, nowMs: number): void {
     this.#proposed = index;
+    this.#proposedAtMs = nowMs;
   }
 }
 

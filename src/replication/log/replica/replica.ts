@@ -33,6 +33,7 @@ import type {
 import type { LeaderFacts } from '../../../protocol/transfer-plan.js';
 import type { GroupLog } from '../../../wal/types.js';
 import type { Checkpointed } from '../../checkpointer.js';
+import { HANG_ELECTION_TIMEOUTS } from '../../disk-watch.js';
 import type { Driven } from '../../driver.js';
 import type { GroupNote } from '../../group-note.js';
 import type { Starvation } from '../../starvation.js';
@@ -148,6 +149,7 @@ export abstract class Replica<Read>
       log: host.log,
       baseIndex: this.groupLog.firstIndex() - 1,
       mayForget: options.mayForget && this.policy.toleratesLosses,
+      hangMs: HANG_ELECTION_TIMEOUTS * host.timing.electionTimeoutMs,
     });
     this.#isMember = this.core.isMember;
     this.#heldMessages = new HeldMessages({
@@ -611,21 +613,22 @@ export abstract class Replica<Read>
   }
 
   #isSettledOnlyWith(node: NodeId, index: number): boolean {
-    const { memberIds } = this.host;
+    const { memberIds, env } = this.host;
+    const receiver = memberIds.getMemberId(node);
     const isReceiving = (member: MemberId): boolean => {
       const peer = memberIds.getNodeId(member);
       return peer !== undefined && this.#outgoing.isSendingTo(peer);
     };
     return (
       !this.policy.mayDiverge &&
-      this.#durableIndexTracker.reachesOnlyWith(memberIds.getMemberId(node), index, this, isReceiving)
+      this.#durableIndexTracker.reachesOnlyWith(receiver, index, this, isReceiving, env.clock.monotonicMs())
     );
   }
 
   #settle(nowMs: number): void {
     if (!this.#durableIndexTracker.isDue(this.appliedIndex)) return;
     const outcome = this.core.propose(NO_DATA, nowMs);
-    if (outcome.accepted) this.#durableIndexTracker.proposed(outcome.index);
+    if (outcome.accepted) this.#durableIndexTracker.proposed(outcome.index, nowMs);
   }
 
   peerDead(node: NodeId): void {

@@ -11,20 +11,24 @@ const STALLED = {
   isSynced: true,
   term: 3,
   index: 10,
+  waitedMs: 4000,
 };
 
 test.each([
   ['the leader and a follower have synced them', {}, true],
   ['a majority responds without the receivers', { receiving: ['receiver'] }, false],
+  ['that majority has not synced them in time', { receiving: ['receiver'], waitedMs: 4001 }, true],
+  ['no follower has synced them in time', { followerIndex: 10, waitedMs: 4001 }, false],
   ['the follower has not synced them', { followerIndex: 10 }, false],
   ['the leader has not synced them', { isSynced: false }, false],
   ['another member may have led in a term between', { term: 4 }, false],
   ['the slots reflect more than the leader has applied', { index: 11 }, false],
 ])('whether a receiver completes the majority of the entries if %s', (_case, changes, isComplete) => {
-  const { active, receiving, followerIndex, isSynced, term, index } = { ...STALLED, ...changes };
+  const { active, receiving, followerIndex, isSynced, term, index, waitedMs } = { ...STALLED, ...changes };
   const log = { syncsLater: true, demandSync: () => {} } as WriteAheadLog;
-  const tracker = new DurableIndexTracker({ log, baseIndex: 0, mayForget: true });
+  const tracker = new DurableIndexTracker({ log, baseIndex: 0, mayForget: true, hangMs: 4000 });
   tracker.appended([{ index: 11, term, payload: Buffer.alloc(0) }]);
+  tracker.proposed(11, 0);
   const leader = {
     member: 'leader',
     appliedIndex: 10,
@@ -37,5 +41,7 @@ test.each([
       activePeers: new Set(active),
     }),
   };
-  expect(tracker.reachesOnlyWith('receiver', index, leader, (id) => receiving.includes(id))).toBe(isComplete);
+  expect(tracker.reachesOnlyWith('receiver', index, leader, (id) => receiving.includes(id), waitedMs)).toBe(
+    isComplete,
+  );
 });
