@@ -13,7 +13,7 @@ test.each([
   const harness = new LogHarness({ sync: 'never', endPath: END_PATH });
   const entries = [entry(1, 1, payload)];
   harness.log.append(1, entries);
-  new DurableIndexTracker({ log: harness.log, baseIndex: 0, mayForget }).appended(entries);
+  new DurableIndexTracker({ log: harness.log, baseIndex: 0, mayForget, hangMs: 4000 }).appended(entries);
   expect(harness.commit()).toBeUndefined();
   harness.disk.crash(() => 0);
   expect(harness.reopen().group(1).lastIndex()).toBe(lastIndex);
@@ -28,6 +28,7 @@ test.each([
     log: new LogHarness({ sync: 'never' }).log,
     baseIndex: 2,
     mayForget: true,
+    hangMs: 4000,
   });
   tracker.applied(entry(3, 1, 'write'));
   expect([
@@ -37,7 +38,7 @@ test.each([
     tracker.reaches(1),
     tracker.isDue(3),
   ]).toEqual([true, false, false, true, true]);
-  tracker.proposed(4);
+  tracker.proposed(4, 0);
   expect([tracker.isDue(3), tracker.isDue(4)]).toEqual([false, true]);
   tracker.applied({ index: 4, term: 1, payload });
   expect([tracker.index, tracker.isDue(4)]).toEqual([4, false]);
