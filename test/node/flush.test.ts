@@ -15,14 +15,26 @@ const BUCKETS = [RAFT, quorumBucket(1), quorumBucket(2)];
 async function flush(
   name: string,
   bucket: BucketDescription,
-  options: { buckets?: BucketDescription[]; failing?: string[]; ofGroups?: Reply; fence?: number } = {},
+  options: {
+    buckets?: BucketDescription[];
+    failing?: string[];
+    ofGroups?: Reply;
+    fence?: number;
+    latestEpoch?: number;
+  } = {},
 ) {
   const flushed: (readonly [string, number])[] = [];
   const submitted: string[] = [];
   const buckets = options.buckets ?? BUCKETS;
-  const parts: Pick<RouterParts, 'eventual' | 'known' | 'topology'> = {
+  const parts: Pick<RouterParts, 'conditions' | 'eventual' | 'known' | 'topology'> = {
+    conditions: { until: (condition) => Promise.resolve(condition()) },
     eventual: { fence: () => options.fence ?? 77 },
-    known: { current: undefined, bucketsByName: new Map(buckets.map((one) => [one.name, one])) },
+    known: {
+      current: undefined,
+      epoch: 1,
+      latestEpoch: options.latestEpoch ?? 1,
+      bucketsByName: new Map(buckets.map((one) => [one.name, one])),
+    },
     topology: {
       slots: { plan: () => Promise.resolve() },
       buckets: {
@@ -83,8 +95,9 @@ describe('a flush', () => {
     }
   });
 
-  test('is left to the groups where there is no eventual bucket', async () => {
-    expect((await flush('flushall', RAFT, { buckets: [RAFT] })).isTaken).toBe(false);
+  test('of all buckets says that it is partial if a newer map cannot be stored', async () => {
+    const { replies } = await flush('flushall', RAFT, { latestEpoch: 2 });
+    expect(replies).toEqual([expect.stringMatching(/^-UNKNOWN .*in part: .*the disk of this node hangs/)]);
   });
 
   test('that failed altogether says why; one that was carried out in part says that', async () => {

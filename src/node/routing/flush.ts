@@ -3,15 +3,19 @@
  * is a version in the cluster map: every node with the map drops all records up to this version, and a replica that was away
  * learns it together with the map. So group 0 decides a flush, and it is the only command on an eventual bucket that needs a
  * majority of the nodes that decide the map.
+ *
+ * A node that was down or cut off learns of new buckets only while its FLUSHALL runs, so it replies when it knows of no further one.
  */
 import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, OK, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription } from '../../keyspace/types.js';
+import type { ConditionWaiter } from '../../replication/condition-waiter.js';
 import type { EventualBuckets } from '../../replication/quorum/eventual-buckets.js';
 import { combineReplies } from '../../replication/reply-collector.js';
-import type { Request, Route } from '../../replication/request.js';
+import { MAP_NOT_STORED, type Request, type Route } from '../../replication/request.js';
 
 const CLOCK_BEHIND = ErrorReply.of(
   'CLOCK_DRIFT',
@@ -19,7 +23,8 @@ const CLOCK_BEHIND = ErrorReply.of(
 );
 
 export interface FlushParts {
-  readonly known: Pick<KnownMap, 'bucketsByName'>;
+  readonly conditions: Pick<ConditionWaiter, 'until'>;
+  readonly known: Pick<KnownMap, 'bucketsByName' | 'epoch' | 'latestEpoch'>;
   readonly eventual: Pick<EventualBuckets, 'fence'>;
   readonly topology: { readonly buckets: { flush(name: string, version: number): Promise<unknown> } };
 }
@@ -30,40 +35,60 @@ interface FlushRouter {
 }
 
 /** Handles a flush that concerns more than the logs of its bucket's replication. Returns false for all other requests. */
-export function flushAcrossReplications(
-  request: Request,
-  { eventual, known, topology }: FlushParts,
-  router: FlushRouter,
-): boolean {
+export function flushAcrossReplications(request: Request, parts: FlushParts, router: FlushRouter): boolean {
   const { definition, bucket, completion } = request;
-  if (definition.name !== 'flushdb' && definition.name !== 'flushall') return false;
-  const isAll = definition.name === 'flushall';
-  const flushed = [...known.bucketsByName.values()].filter(
-    (candidate) => getReplication(candidate).mergesRecords && (isAll || candidate.id === bucket.id),
-  );
-  // One command in the logs of a replication flushes all its buckets, so one bucket of each replication is enough.
-  const logged = new Map<string, BucketDescription>();
-  if (isAll)
-    for (const candidate of known.bucketsByName.values())
-      if (!getReplication(candidate).mergesRecords && router.getRoutes(candidate).size > 0)
-        logged.set(candidate.replication, candidate);
-  if (flushed.length === 0 && logged.size < 2) return false;
-  const version = flushed.length === 0 ? 0 : eventual.fence();
-  if (flushed.length > 0 && version === 0) {
-    completion.complete(CLOCK_BEHIND);
-    return true;
-  }
-  const parts: Promise<Reply>[] = flushed.map(({ name }) => toReply(topology.buckets.flush(name, version)));
-  for (const linearizable of logged.values())
-    parts.push(
-      new Promise((resolve) => {
-        router.toAll({ ...request, bucket: linearizable, completion: { complete: resolve } });
-      }),
-    );
-  void Promise.all(parts).then((replies) => {
-    completion.complete(combineReplies(definition, replies, () => OK));
-  });
+  let flushing: Promise<Reply[]>;
+  if (definition.name === 'flushdb' && getReplication(bucket).mergesRecords)
+    flushing = flushBuckets([bucket], request, parts, router);
+  else if (definition.name === 'flushall' && findTargets(parts, router).size > 0)
+    flushing = flushAll(request, parts, router);
+  else return false;
+  void flushing.then((replies) => completion.complete(combineReplies(definition, replies, () => OK)));
   return true;
+}
+
+/** Returns each eventual bucket by its id, and one bucket of each replication with logs, since one command there flushes them all. */
+function findTargets({ known }: FlushParts, router: FlushRouter): Map<number | string, BucketDescription> {
+  const targets = new Map<number | string, BucketDescription>();
+  for (const bucket of known.bucketsByName.values())
+    if (getReplication(bucket).mergesRecords) targets.set(bucket.id, bucket);
+    else if (router.getRoutes(bucket).size > 0) targets.set(bucket.replication, bucket);
+  return targets;
+}
+
+async function flushAll(request: Request, parts: FlushParts, router: FlushRouter): Promise<Reply[]> {
+  const { conditions, known } = parts;
+  const flushed = new Set<number | string>();
+  const replies: Reply[] = [];
+  for (;;) {
+    const targets = [...findTargets(parts, router)].filter(([key]) => !flushed.has(key));
+    if (targets.length === 0) return replies;
+    for (const [key] of targets) flushed.add(key);
+    const buckets = targets.map(([, bucket]) => bucket);
+    replies.push(...(await flushBuckets(buckets, request, parts, router)));
+    if (replies.some((reply) => reply instanceof ErrorReply)) return replies;
+    const { latestEpoch } = known;
+    if (!(await conditions.until(() => known.epoch >= latestEpoch, LIMITS.requestTimeoutMs)))
+      return [...replies, MAP_NOT_STORED];
+  }
+}
+
+function flushBuckets(
+  buckets: readonly BucketDescription[],
+  request: Request,
+  { eventual, topology }: FlushParts,
+  router: FlushRouter,
+): Promise<Reply[]> {
+  const isEventual = (bucket: BucketDescription): boolean => getReplication(bucket).mergesRecords;
+  const version = buckets.some(isEventual) ? eventual.fence() : undefined;
+  if (version === 0) return Promise.resolve([CLOCK_BEHIND]);
+  return Promise.all(
+    buckets.map((bucket) =>
+      version !== undefined && isEventual(bucket)
+        ? toReply(topology.buckets.flush(bucket.name, version))
+        : new Promise<Reply>((complete) => router.toAll({ ...request, bucket, completion: { complete } })),
+    ),
+  );
 }
 
 function toReply(flushing: Promise<unknown>): Promise<Reply> {

@@ -8,7 +8,6 @@
 import { ERRORS, invariant } from '../../base/errors.js';
 import { getKeyMapping } from '../../base/key-mapping.js';
 import { keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
-import type { KnownMap } from '../../cluster/known-map.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import { computeCommandSlot, NO_KEYS } from '../../commands/command-keys.js';
 import { formatCursor } from '../../commands/cursor.js';
@@ -42,7 +41,7 @@ const ALL_SLOTS = -1;
 
 export interface RouterParts extends LargeRequestParts, FlushParts, LogsWaitParts {
   readonly clock: Pick<Clock, 'setTimer' | 'defer' | 'monotonicMs' | 'running'>;
-  readonly known: Pick<KnownMap, 'bucketsByName'> & {
+  readonly known: FlushParts['known'] & {
     readonly current: Pick<ClusterMap, 'slotOwners' | 'epoch' | 'logs' | 'withoutRaft'> | undefined;
     readonly blocked?: ClusterMap | undefined;
   };

@@ -234,6 +234,32 @@ test('writes that a node holds at its start get the TTL that the bucket has by t
   expect(await world.run(nodes[0]!, ['GET', 'kept'])).toBe('v');
 });
 
+describe.each([
+  ['an eventual bucket', { ...BUCKET, name: 'new' }],
+  ['a bucket with a new replication', { name: 'new', replication: 'primary', engine: 'lmdb', ttlMs: 0 }],
+] as const)('FLUSHALL empties %s', (_, bucket) => {
+  test.each(['down', 'cut off'])('that was created while its node was %s', async (absence) => {
+    const world = new NodeWorld('a', 3);
+    const [first, , away] = await world.startAll();
+    if (absence === 'down') world.crash(2, 'keep');
+    else world.separate([2], [0, 1]);
+    await world.pass(5000);
+    await world.settled(first!.admin.buckets.create(bucket));
+    expect(await world.run(first!, ['SET', 'key', 'v'], { bucket: 'new' })).toBe('+OK');
+    world.fabric.healAll();
+    const back = absence === 'down' ? await world.start(2) : away!;
+    let replies: readonly Reply[] = [];
+    await world.until('it takes the command', () => {
+      replies = world.submit(back, ['FLUSHALL']);
+      return replies.length === 0;
+    });
+    await world.until('it has replied', () => replies.length > 0);
+    expect(plain(replies[0]!)).toBe('+OK');
+    await world.pass(500);
+    expect(await world.run(first!, ['GET', 'key'], { bucket: 'new' })).toBe(null);
+  });
+});
+
 test('writes of one client keep their order when the map changes before the last has started', async () => {
   const world = new NodeWorld('a', 4);
   const { nodes, start } = await fillFounders(world, 3, { buckets: [{ ...BUCKET, quorum: { r: 2, w: 2 } }] });

@@ -31,6 +31,8 @@ export function routerOf({ routes, owners, clock = NO_CLOCK, beginLogs }: Router
         return slotOwners && { slotOwners, epoch: 1 };
       },
       bucketsByName: new Map(),
+      epoch: 1,
+      latestEpoch: 1,
     },
     runtimes: [{ replication: 'raft', routes }],
     eventual: { fence: () => 0 },
