@@ -47,25 +47,41 @@ export function flushAcrossReplications(request: Request, parts: FlushParts, rou
   return true;
 }
 
-/** Returns each eventual bucket by its id, and one bucket of each replication with logs, since one command there flushes them all. */
-function findTargets({ known }: FlushParts, router: FlushRouter): Map<number | string, BucketDescription> {
+/**
+ * Returns each eventual bucket by its id. One command in the logs of a replication flushes all its buckets, so the oldest one, which
+ * is the least likely to be dropped, stands for them.
+ */
+function findTargets(
+  { known }: FlushParts,
+  router: FlushRouter,
+  dropped?: ReadonlySet<number>,
+): Map<number | string, BucketDescription> {
   const targets = new Map<number | string, BucketDescription>();
   for (const bucket of known.bucketsByName.values())
-    if (getReplication(bucket).mergesRecords) targets.set(bucket.id, bucket);
-    else if (router.getRoutes(bucket).size > 0) targets.set(bucket.replication, bucket);
+    if (dropped?.has(bucket.id) === true) continue;
+    else if (getReplication(bucket).mergesRecords) targets.set(bucket.id, bucket);
+    else if (!targets.has(bucket.replication) && router.getRoutes(bucket).size > 0)
+      targets.set(bucket.replication, bucket);
   return targets;
 }
 
 async function flushAll(request: Request, parts: FlushParts, router: FlushRouter): Promise<Reply[]> {
   const { conditions, known } = parts;
   const flushed = new Set<number | string>();
+  const dropped = new Set<number>();
   const replies: Reply[] = [];
   for (;;) {
-    const targets = [...findTargets(parts, router)].filter(([key]) => !flushed.has(key));
+    const targets = [...findTargets(parts, router, dropped)].filter(([key]) => !flushed.has(key));
     if (targets.length === 0) return replies;
-    for (const [key] of targets) flushed.add(key);
     const buckets = targets.map(([, bucket]) => bucket);
-    replies.push(...(await flushBuckets(buckets, request, parts, router)));
+    for (const [position, reply] of (await flushBuckets(buckets, request, parts, router)).entries()) {
+      const [key, { id }] = targets[position]!;
+      if (reply instanceof ErrorReply && reply.code === 'UNKNOWN_BUCKET') dropped.add(id);
+      else {
+        flushed.add(key);
+        replies.push(reply);
+      }
+    }
     if (replies.some((reply) => reply instanceof ErrorReply)) return replies;
     const { latestEpoch } = known;
     if (!(await conditions.until(() => known.epoch >= latestEpoch, LIMITS.requestTimeoutMs)))

@@ -260,6 +260,26 @@ describe.each([
   });
 });
 
+test.each(['raft', 'primary', 'quorum'] as const)(
+  'FLUSHALL succeeds at a node that has missed the drop of a %s bucket',
+  async (replication) => {
+    const world = new NodeWorld('a', 3);
+    const [first, , away] = await world.startAll();
+    for (const name of ['dropped', 'kept']) {
+      await world.settled(first!.admin.buckets.create({ name, replication, engine: 'lmdb', ttlMs: 0 }));
+      expect(await world.run(first!, ['SET', 'key', 'v'], { bucket: name })).toBe('+OK');
+    }
+    await world.settled(first!.admin.buckets.create({ name: 'last', replication, engine: 'lmdb', ttlMs: 0 }));
+    world.separate([2], [0, 1]);
+    await world.pass(3000);
+    for (const name of ['dropped', 'last']) await world.settled(first!.admin.buckets.drop(name));
+    world.fabric.healAll();
+    expect(await world.run(away!, ['FLUSHALL'])).toBe('+OK');
+    await world.pass(500);
+    expect(await world.run(first!, ['GET', 'key'], { bucket: 'kept' })).toBe(null);
+  },
+);
+
 test('writes of one client keep their order when the map changes before the last has started', async () => {
   const world = new NodeWorld('a', 4);
   const { nodes, start } = await fillFounders(world, 3, { buckets: [{ ...BUCKET, quorum: { r: 2, w: 2 } }] });
