@@ -50,7 +50,10 @@ export class DurableIndexTracker {
   #index: number;
   #wanted = 0;
   #proposed = 0;
-  #proposedAtMs = 0;
+  #overdueAtMs = 0;
+  #wasOverdue = false;
+  /** It grows with each overdue entry, since a disk that is only slow would otherwise restart every snapshot. */
+  #patienceMs: number;
   /** The last appended entry that members sync before they acknowledge it. */
   #syncingIndex = 0;
 
@@ -58,6 +61,7 @@ export class DurableIndexTracker {
     this.#log = log;
     this.mayForget = mayForget;
     this.#hangMs = hangMs;
+    this.#patienceMs = hangMs;
     this.#index = baseIndex;
   }
 
@@ -103,7 +107,8 @@ export class DurableIndexTracker {
   ): boolean {
     const { term, configuration, matchIndexes, activePeers } = leader.status();
     const voters = new VoterSet(configuration.voters, configuration.outgoing);
-    const isOverdue = this.#proposed > leader.appliedIndex && nowMs - this.#proposedAtMs > this.#hangMs;
+    const isOverdue = this.#proposed > leader.appliedIndex && nowMs > this.#overdueAtMs;
+    this.#wasOverdue ||= isOverdue;
     const responds = (id: MemberId): boolean =>
       id === leader.member || (activePeers.has(id) && !isReceiving(id));
     if (!isOverdue && voters.hasMajority(responds)) return false;
@@ -119,6 +124,8 @@ export class DurableIndexTracker {
   /** A later leader may have cut this log, so what was proposed or wanted in an earlier term may lie beyond its end. */
   beginLeading(lastIndex: number): void {
     this.#proposed = 0;
+    this.#patienceMs = this.#hangMs;
+    this.#wasOverdue = false;
     this.#wanted = Math.min(this.#wanted, lastIndex);
   }
 
@@ -129,7 +136,9 @@ export class DurableIndexTracker {
 
   proposed(index: number, nowMs: number): void {
     this.#proposed = index;
-    this.#proposedAtMs = nowMs;
+    if (this.#wasOverdue) this.#patienceMs *= 2;
+    this.#wasOverdue = false;
+    this.#overdueAtMs = nowMs + this.#patienceMs;
   }
 }
 
