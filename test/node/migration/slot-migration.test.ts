@@ -1,10 +1,11 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { changeLimits } from '../../../sim/limits.js';
 import { patchHidden, patchMethod, undoAll } from '../../../sim/patch.js';
 import { type Logger, SILENT_LOGGER } from '../../../src/base/logger.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import type { Node } from '../../../src/node/node.js';
+import { MESSAGE } from '../../../src/peers/frame.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { SlotImporter } from '../../../src/replication/log/migration/slot-importer.js';
 import { SLOT_MIGRATION_KINDS } from '../../../src/replication/log/migration/slot-migrator.js';
@@ -135,6 +136,27 @@ describe('slots that move while the cluster serves', () => {
     } finally {
       restore();
     }
+  });
+
+  test('come from the next member at once when their sender gives up its state, as for a snapshot', async () => {
+    onTestFinished(changeLimits({ maxFrameBytes: 2048 }));
+    const world = new NodeWorld('discarded sender', 5, { keys: 'spread' });
+    const [node] = await world.startAll();
+    const slot = computeSlot(bytes(KEYS[0]!));
+    const keys = Array.from({ length: 200 }, (_, i) => `{${KEYS[0]!}}${i}`);
+    for (const key of keys) await world.run(node!, ['SET', key, key]);
+    const requests = vi.spyOn(ReplicaSlots.prototype, 'receive');
+    onTestFinished(() => requests.mockRestore());
+    let parts = 0;
+    onTestFinished(watchParts(() => parts++));
+    await world.settled(node!.admin.slots.plan([{ first: slot, last: slot, group: 4 }]));
+    await world.until('a part of it is there', () => parts > 5);
+    const { calls, contexts } = requests.mock;
+    const senders = contexts.filter((_, call) => calls[call]!.includes(MESSAGE.slotRequest));
+    expect(senders).not.toEqual([]);
+    for (const sender of senders) (sender as ReplicaSlots).onStateDiscarded();
+    await world.until('the slot has arrived', () => node!.status.map()?.slotOwners[slot] === 4, 2000);
+    expect(await world.run(node!, ['MGET', ...keys])).toEqual(keys);
   });
 
   test('arrive whichever leader dies, and commands over all keys stay correct', async () => {

@@ -178,6 +178,14 @@ export class SlotSender {
     this.#endSlot();
   }
 
+  /** Ends the transfer with an empty chunk, because a migrating slot may be frozen while its receiver waits for the rest. */
+  abort(): void {
+    this.end();
+    if (this.#request.movement === undefined || this.#isAllSent) return;
+    this.#nextSlot = this.#request.slots.length;
+    this.#sendNext();
+  }
+
   #fill(): void {
     while (
       this.#unacknowledged.length < WINDOW_CHUNKS &&

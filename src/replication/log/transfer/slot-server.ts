@@ -104,7 +104,7 @@ export class SlotServer {
 
   /** Called before the state here is replaced. */
   endAll(): void {
-    for (const sender of this.#senders.values()) sender.end();
+    for (const sender of this.#senders.values()) sender.abort();
     this.#senders.clear();
     this.#latest.clear();
   }
