@@ -34,11 +34,13 @@ interface FlushRouter {
   toAll(request: Request): void;
 }
 
+const isEventual = (bucket: BucketDescription): boolean => getReplication(bucket).mergesRecords;
+
 /** Handles a flush that concerns more than the logs of its bucket's replication. Returns false for all other requests. */
 export function flushAcrossReplications(request: Request, parts: FlushParts, router: FlushRouter): boolean {
   const { definition, bucket, completion } = request;
   let flushing: Promise<Reply[]>;
-  if (definition.name === 'flushdb' && getReplication(bucket).mergesRecords)
+  if (definition.name === 'flushdb' && isEventual(bucket))
     flushing = flushBuckets([bucket], request, parts, router);
   else if (definition.name === 'flushall' && findTargets(parts, router).size > 0)
     flushing = flushAll(request, parts, router);
@@ -56,11 +58,13 @@ function findTargets(
   router: FlushRouter,
   dropped?: ReadonlySet<number>,
 ): Map<number | string, BucketDescription> {
-  const targets = new Map<number | string, BucketDescription>();
-  for (const bucket of known.bucketsByName.values())
-    if (dropped?.has(bucket.id) === true) continue;
-    else if (getReplication(bucket).mergesRecords) targets.set(bucket.id, bucket);
-    else if (!targets.has(bucket.replication) && router.getRoutes(bucket).size > 0)
+  const buckets = [...known.bucketsByName.values()].filter(({ id }) => dropped?.has(id) !== true);
+  // Eventual buckets come first, since the reply is the first error, and theirs names a missing majority.
+  const targets = new Map<number | string, BucketDescription>(
+    buckets.filter(isEventual).map((bucket) => [bucket.id, bucket]),
+  );
+  for (const bucket of buckets)
+    if (!isEventual(bucket) && !targets.has(bucket.replication) && router.getRoutes(bucket).size > 0)
       targets.set(bucket.replication, bucket);
   return targets;
 }
@@ -95,7 +99,6 @@ function flushBuckets(
   { eventual, topology }: FlushParts,
   router: FlushRouter,
 ): Promise<Reply[]> {
-  const isEventual = (bucket: BucketDescription): boolean => getReplication(bucket).mergesRecords;
   const version = buckets.some(isEventual) ? eventual.fence() : undefined;
   if (version === 0) return Promise.resolve([CLOCK_BEHIND]);
   return Promise.all(
