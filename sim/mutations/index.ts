@@ -465,8 +465,8 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'time-is-not-exchanged',
     sentence: 'Each node goes by its own wall clock from its start on, and does not listen to the others.',
-    checker: 'eventual',
-    firstSeed: 4,
+    checker: 'availability',
+    firstSeed: 5,
     focus: { ...STEPPING_CLOCKS, clockSkewMaxMs: 2000, quorum: { maxClockDriftMs: 100 } },
     apply: () => patchMethod(ClusterTime.prototype, 'receive', () => () => {}),
   },
