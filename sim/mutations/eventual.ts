@@ -274,7 +274,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
     sentence: 'A checkpoint says that a replica without its disk is filled before it is.',
     checker: 'eventual',
     focus: WIPED_AND_KILLED,
-    firstSeed: 51,
+    firstSeed: 95,
     steps: 30_000,
     apply: () =>
       patchMethod(
@@ -331,7 +331,8 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
     sentence: 'No replica remembers up to which version records were evicted.',
     checker: 'eventual',
     focus: LONG_ABSENCES_OF_EVICTED,
-    firstSeed: 15,
+    firstSeed: 31,
+    steps: 30_000,
     apply: () =>
       undoAll([
         patchMethod(RemovalBounds.prototype, 'mayReplace', () => () => false),

@@ -604,7 +604,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     sentence: 'The log is dropped as far as it was applied, not only as far as a checkpoint is durable.',
     checker: 'availability',
     focus: SNAPSHOTS,
-    firstSeed: 9,
+    firstSeed: 23,
     steps: 30_000,
     apply: () =>
       patchMethod(

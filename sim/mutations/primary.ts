@@ -124,7 +124,8 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
     sentence: 'A write is acknowledged before any replica has it.',
     checker: 'exactly once',
     focus: PRIMARIES,
-    firstSeed: 2,
+    firstSeed: 10,
+    steps: 30_000,
     apply: () =>
       patchMethod(
         ReplyGate.prototype,

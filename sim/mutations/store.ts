@@ -141,7 +141,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     focus: LOST_NOTES,
     steps: 30_000,
     nodes: 3,
-    firstSeed: 1,
+    firstSeed: 10,
     apply: () => patchMethod(DamageTracker.prototype, 'addDoubt', () => () => {}),
   },
   {

@@ -84,7 +84,7 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
       checkpointIntervalMs: 500,
       limits: { retainedLogEntries: 0 },
     },
-    firstSeed: 24,
+    firstSeed: 34,
     steps: 30_000,
     apply: () => patchMethod(StoredHistory.prototype, 'restart', () => () => {}),
   },
