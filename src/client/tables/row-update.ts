@@ -43,7 +43,8 @@ const MAX_SEARCHED_ELEMENTS = 200;
 
 const areEqual = (one: unknown, other: unknown): boolean => findDifferingPath(one, other) === undefined;
 
-const isSameScalar = (stored: unknown, read: unknown): boolean => toKeyScalar(stored) === toKeyScalar(read);
+const isSameScalar = (stored: unknown, read: unknown): boolean =>
+  toKeyScalar(stored) === toKeyScalar(read) && (stored === null) === (read === null);
 
 /** Also accepts what trimming, a change of case or a coercion makes of the stored value. */
 function isSimilarScalar(stored: unknown, read: unknown): boolean {
@@ -61,22 +62,32 @@ function isSameElement(stored: unknown, read: unknown, agrees = isSameScalar): b
   );
 }
 
-/** A schema may sort or filter an array, so an element's values count for more than its position. `merge` checks the result. */
-function findStoredElement(stored: readonly unknown[], read: readonly unknown[], at: number): unknown {
-  for (const agrees of [isSameScalar, isSimilarScalar]) {
-    const isSame = (element: unknown): boolean => isSameElement(element, read[at], agrees);
-    if (isSame(stored[at])) return stored[at];
-    const moved = stored.length > MAX_SEARCHED_ELEMENTS ? undefined : stored.find(isSame);
-    if (moved !== undefined) return moved;
-  }
-  return stored.length === read.length ? stored[at] : undefined;
+/**
+ * Returns the stored element of each one that was read, and none twice. A schema may sort or filter an array, so an element's values
+ * count for more than its position. `merge` checks the result.
+ */
+function pairElements(stored: readonly unknown[], read: readonly unknown[]): readonly unknown[] {
+  const isSameLength = stored.length === read.length;
+  const isInPlace = (part: unknown, at: number): boolean => isSameElement(stored[at], part, isSimilarScalar);
+  if (stored.length > MAX_SEARCHED_ELEMENTS)
+    return isSameLength ? stored : read.map((part, at) => (isInPlace(part, at) ? stored[at] : undefined));
+  const unpaired = [...stored];
+  const take = (part: unknown, agrees: typeof isSameScalar): unknown => {
+    const at = unpaired.findIndex((element) => isSameElement(element, part, agrees));
+    return at < 0 ? undefined : unpaired.splice(at, 1)[0];
+  };
+  const same = read.map((part) => take(part, isSameScalar));
+  // An element that the schema has converted may have taken the stored form of its twin.
+  if (same.includes(undefined) && isSameLength && read.every(isInPlace)) return stored;
+  const similar = read.map((part, at) => same[at] ?? take(part, isSimilarScalar));
+  return isSameLength ? similar.map((element) => element ?? unpaired.shift()) : similar;
 }
 
 function listChildren({ stored, read }: RowOrigin): [name: string, origin: RowOrigin][] {
   if (Array.isArray(stored) && Array.isArray(read))
-    return read.map((part: unknown, at) => [
+    return pairElements(stored, read).map((element, at) => [
       String(at),
-      { stored: findStoredElement(stored, read, at), read: part },
+      { stored: element, read: read[at] as unknown },
     ]);
   if (!hasFields(stored) || !hasFields(read)) return [];
   return Object.entries(read).map(([name, part]) => [
@@ -175,7 +186,7 @@ export class RowUpdate {
       // An object may have moved.
       const origin = (pairsElements ? this.#origins.get(part) : undefined) ?? atPath;
       if (origin?.stored === undefined) return part;
-      if (this.#isUnchanged(part, origin)) {
+      if (this.#isUnchanged(part, origin) && !(pairsElements && this.#hasMovedPart(part, origin.read))) {
         retainHiddenFields(origin, retained);
         return origin.stored;
       }
@@ -197,6 +208,20 @@ export class RowUpdate {
 
   #isUnchanged(part: unknown, origin: RowOrigin): boolean {
     return areEqual(origin.read, part) && !this.#hasNewInstance(part);
+  }
+
+  /** Equal objects that have changed places may differ in their hidden fields. A copy of an object is taken as a whole. */
+  #hasMovedPart(part: unknown, read: unknown, seen = new Set<unknown>()): boolean {
+    if (seen.has(part)) return false;
+    if (!Array.isArray(part)) {
+      const origin = this.#origins.get(part);
+      if (origin === undefined || !hasFields(part)) return false;
+      if (origin.read !== read) return true;
+    }
+    seen.add(part);
+    return Object.entries(part).some(([name, child]) =>
+      this.#hasMovedPart(child, getOwnField(read as object, name), seen),
+    );
   }
 
   /** The schema supplies such a field again, and may not take it as input. */

@@ -122,6 +122,50 @@ describe('update', () => {
     });
   });
 
+  describe('keeps the ignored fields of each element', () => {
+    const split = z.string().transform((text) => text.split(','));
+    const Plain = z.array(z.object({ tag: z.string(), count: z.int() }));
+    const Sorted = Plain.overwrite((all) => all.toSorted((one, other) => one.tag.localeCompare(other.tag)));
+    const listOf = (tag: z.ZodType) => z.array(z.object({ tag, count: z.int() }));
+    type Lines = { count: number }[];
+
+    /** Returns the stored notes after the change. Each note is the position at which its element was stored. */
+    async function listNotes(schema: z.ZodType, tags: unknown[], change: (lines: Lines) => unknown) {
+      await openRaw().set({ id: 1, total: 0, lines: tags.map((tag, note) => ({ tag, count: 0, note })) });
+      const table = bucket.table('t', Row.extend({ total: z.int(), lines: schema as z.ZodType<Lines> }), {
+        key,
+      });
+      await table.update(1, (row) => {
+        change(row.lines);
+        return Object.assign(row, { total: 1 });
+      });
+      const { lines } = (await openRaw().get(1)) as unknown as { lines: { note?: number }[] };
+      return lines.map(({ note }) => note);
+    }
+
+    test.each([
+      ['beside a null', listOf(split.nullable()), ['a', null, 'b']],
+      ['beside its converted twin', listOf(z.string().trim()), [' a', 'a']],
+      ['that the schema sorts beside its twin', Sorted, ['b', 'a', 'a']],
+    ])('of an unchanged array, also of one %s', async (_, schema, tags) => {
+      expect(await listNotes(schema, tags, () => {})).toEqual([...tags.keys()]);
+    });
+
+    test.each([
+      ['beside its converted twin', listOf(z.string().trim()), [' a', 'a'], [0, 1]],
+      ['that the schema sorts beside its twin', Sorted, ['b', 'a', 'a'], [1, 2, 0]],
+      ['that the schema sorts beside one in another case', Sorted, ['A', 'a'], [1, 0]],
+      ['whose null becomes a list', listOf(z.null().transform(() => [])), [null, null], [0, 1]],
+    ])('that is changed in place, also of one %s', async (_, schema, tags, notes) => {
+      const count = (lines: Lines) => lines.map((line) => line.count++);
+      expect(await listNotes(schema, tags, count)).toEqual(notes);
+    });
+
+    test('that changes places with an equal one', async () => {
+      expect(await listNotes(Plain, ['a', 'a', 'a'], (lines) => lines.reverse())).toEqual([2, 1, 0]);
+    });
+  });
+
   test('rejects a change in place that would erase the ignored fields of an element it cannot match', async () => {
     const stored = { id: 1, lines: [{ state: 'unknown', count: 1, note: 'newer' }] };
     await openRaw().set(stored);
