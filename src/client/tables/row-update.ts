@@ -21,7 +21,7 @@ import {
   retainFields,
   toContent,
 } from '../json/values.js';
-import { toKeyScalar } from './tuples.js';
+import { isSimilarElement, pairElements } from './element-pairs.js';
 
 /** Resolves to the schema's output, or to undefined if the schema rejects the input. */
 type Parse = (input: unknown) => Promise<object | undefined>;
@@ -38,50 +38,7 @@ interface MergedRow {
   readonly retained: RetainedFields;
 }
 
-/** The search for the elements that a schema has moved takes quadratic time. */
-const MAX_SEARCHED_ELEMENTS = 200;
-
 const areEqual = (one: unknown, other: unknown): boolean => findDifferingPath(one, other) === undefined;
-
-const isSameScalar = (stored: unknown, read: unknown): boolean =>
-  toKeyScalar(stored) === toKeyScalar(read) && (stored === null) === (read === null);
-
-/** Also accepts what trimming, a change of case or a coercion makes of the stored value. */
-function isSimilarScalar(stored: unknown, read: unknown): boolean {
-  if (getTypeTag(read) === 'Date') return isSameScalar(new Date(toKeyScalar(stored) as string), read);
-  if (typeof read === 'number' && typeof stored === 'string') return Number(stored) === read;
-  const fold = (value: unknown): string => String(toKeyScalar(value)).trim().toLowerCase();
-  return fold(stored) === fold(read);
-}
-
-/** Returns whether two forms of an element agree in the single values that both have. */
-function isSameElement(stored: unknown, read: unknown, agrees = isSameScalar): boolean {
-  if (!hasFields(stored) || !hasFields(read)) return false;
-  return Object.entries(read).every(
-    ([name, field]) => !Object.hasOwn(stored, name) || agrees(stored[name], field),
-  );
-}
-
-/**
- * Returns the stored element of each one that was read, and none twice. A schema may sort or filter an array, so an element's values
- * count for more than its position. `merge` checks the result.
- */
-function pairElements(stored: readonly unknown[], read: readonly unknown[]): readonly unknown[] {
-  const isSameLength = stored.length === read.length;
-  const isInPlace = (part: unknown, at: number): boolean => isSameElement(stored[at], part, isSimilarScalar);
-  if (stored.length > MAX_SEARCHED_ELEMENTS)
-    return isSameLength ? stored : read.map((part, at) => (isInPlace(part, at) ? stored[at] : undefined));
-  const unpaired = [...stored];
-  const take = (part: unknown, agrees: typeof isSameScalar): unknown => {
-    const at = unpaired.findIndex((element) => isSameElement(element, part, agrees));
-    return at < 0 ? undefined : unpaired.splice(at, 1)[0];
-  };
-  const same = read.map((part) => take(part, isSameScalar));
-  // An element that the schema has converted may have taken the stored form of its twin.
-  if (same.includes(undefined) && isSameLength && read.every(isInPlace)) return stored;
-  const similar = read.map((part, at) => same[at] ?? take(part, isSimilarScalar));
-  return isSameLength ? similar.map((element) => element ?? unpaired.shift()) : similar;
-}
 
 function listChildren({ stored, read }: RowOrigin): [name: string, origin: RowOrigin][] {
   if (Array.isArray(stored) && Array.isArray(read))
@@ -105,7 +62,7 @@ function listHiddenNames({ stored, read }: RowOrigin): string[] {
 /** An element that is paired only by its position may be another one, so its hidden fields can be neither kept nor erased. */
 function checkElementPair(origin: RowOrigin): void {
   const [hidden] = listHiddenNames(origin);
-  if (hidden === undefined || isSameElement(origin.stored, origin.read, isSimilarScalar)) return;
+  if (hidden === undefined || isSimilarElement(origin.stored, origin.read)) return;
   throw new QuoinError(
     'WRONG_ARGUMENTS',
     `the callback of update changes an element of an array, whose stored field ${JSON.stringify(hidden)} the schema ignores, and the update would erase that field`,
@@ -192,10 +149,14 @@ export class RowUpdate {
       }
       if (Array.isArray(part)) {
         if (!pairsElements) return part;
-        const former = Map.groupBy(listChildren(origin), ([, { read }]) => toContentKey(read));
-        return part.map((element: unknown) =>
-          mergePart(element, former.get(toContentKey(element))?.shift()?.[1], true),
-        );
+        // A copy stands for an equal element that has not come back itself.
+        const returnedParts = new Set(part.map((element) => this.#origins.get(element)?.read));
+        const others = listChildren(origin).filter(([, { read }]) => !returnedParts.has(read));
+        const former = Map.groupBy(others, ([, { read }]) => toContentKey(read));
+        return part.map((element: unknown) => {
+          const copied = this.#origins.has(element) ? undefined : former.get(toContentKey(element))?.shift();
+          return mergePart(element, copied?.[1], true);
+        });
       }
       if (!hasFields(part) || !hasFields(origin.stored) || isInstance(part)) return part;
       const isInPlace = this.#origins.get(part)?.read === origin.read;

@@ -1,4 +1,5 @@
 /** Tables whose schemas transform, hide and change fields. */
+import { isDeepStrictEqual } from 'node:util';
 import { afterEach, beforeEach, describe, expect, expectTypeOf, test, vi } from 'vitest';
 import { z } from 'zod';
 import type { Bucket } from '../../../src/client/index.js';
@@ -127,11 +128,20 @@ describe('update', () => {
     const Plain = z.array(z.object({ tag: z.string(), count: z.int() }));
     const Sorted = Plain.overwrite((all) => all.toSorted((one, other) => one.tag.localeCompare(other.tag)));
     const listOf = (tag: z.ZodType) => z.array(z.object({ tag, count: z.int() }));
-    type Lines = { count: number }[];
+    const NO_LINE = Symbol('a null in the place of an element');
+    const nullableOf = (tag: z.ZodType) => z.array(z.object({ tag, count: z.int() }).nullable());
+    const without = (tag: z.ZodType, dropped: unknown) =>
+      listOf(tag).overwrite((all) => all.filter((line) => !isDeepStrictEqual(line.tag, dropped)));
+    const Tags = z.array(z.string());
+    type Lines = ({ count: number } | null)[];
 
     /** Returns the stored notes after the change. Each note is the position at which its element was stored. */
     async function listNotes(schema: z.ZodType, tags: unknown[], change: (lines: Lines) => unknown) {
-      await openRaw().set({ id: 1, total: 0, lines: tags.map((tag, note) => ({ tag, count: 0, note })) });
+      await openRaw().set({
+        id: 1,
+        total: 0,
+        lines: tags.map((tag, note) => (tag === NO_LINE ? null : { tag, count: 0, note })),
+      });
       const table = bucket.table('t', Row.extend({ total: z.int(), lines: schema as z.ZodType<Lines> }), {
         key,
       });
@@ -139,8 +149,8 @@ describe('update', () => {
         change(row.lines);
         return Object.assign(row, { total: 1 });
       });
-      const { lines } = (await openRaw().get(1)) as unknown as { lines: { note?: number }[] };
-      return lines.map(({ note }) => note);
+      const { lines } = (await openRaw().get(1)) as unknown as { lines: ({ note?: number } | null)[] };
+      return lines.map((line) => line?.note);
     }
 
     test.each([
@@ -156,13 +166,41 @@ describe('update', () => {
       ['that the schema sorts beside its twin', Sorted, ['b', 'a', 'a'], [1, 2, 0]],
       ['that the schema sorts beside one in another case', Sorted, ['A', 'a'], [1, 0]],
       ['whose null becomes a list', listOf(z.null().transform(() => [])), [null, null], [0, 1]],
+      ['beside its twin and a null', nullableOf(z.string().trim()), [' a', 'a', NO_LINE], [0, 1, undefined]],
+      [
+        'beside a list and a null',
+        nullableOf(Tags.nullable().transform((tags) => tags ?? [])),
+        [null, ['x'], NO_LINE],
+        [0, 1, undefined],
+      ],
+      ['that a filter tells apart by a list', without(Tags, []), [[], ['b']], [1]],
+      [
+        'that a filter tells apart by an object',
+        without(z.object({ on: z.boolean() }), { on: false }),
+        [{ on: false }, { on: true }],
+        [1],
+      ],
+      [
+        'that a filter tells apart by a default',
+        without(z.string().default('b'), 'b'),
+        [undefined, 'c'],
+        [1],
+      ],
     ])('that is changed in place, also of one %s', async (_, schema, tags, notes) => {
-      const count = (lines: Lines) => lines.map((line) => line.count++);
+      const count = (lines: Lines) => lines.map((line) => line && line.count++);
       expect(await listNotes(schema, tags, count)).toEqual(notes);
     });
 
-    test('that changes places with an equal one', async () => {
+    test('that changes places with an equal one, or with a copy of that', async () => {
       expect(await listNotes(Plain, ['a', 'a', 'a'], (lines) => lines.reverse())).toEqual([2, 1, 0]);
+      const rotate = (lines: Lines) => lines.push({ ...lines.shift()! });
+      expect(await listNotes(Plain, ['a', 'a'], rotate)).toEqual([1, 0]);
+    });
+
+    test('that stays when its twin, whose value the schema has replaced, is removed', async () => {
+      expect(await listNotes(listOf(z.enum(['a']).catch('a')), ['x', 'a'], (lines) => lines.shift())).toEqual(
+        [1],
+      );
     });
   });
 
