@@ -21,7 +21,7 @@ import {
   retainFields,
   toContent,
 } from '../json/values.js';
-import { isSimilarElement, pairElements } from './element-pairs.js';
+import { isSimilarElement, pairElements } from './writes/element-pairs.js';
 
 /** Resolves to the schema's output, or to undefined if the schema rejects the input. */
 type Parse = (input: unknown) => Promise<object | undefined>;

@@ -53,7 +53,7 @@ export class DurableIndexTracker {
   #overdueAtMs = 0;
   #wasOverdue = false;
   /** It grows with each overdue entry, since a disk that is only slow would otherwise restart every snapshot. */
-  #patienceMs: number;
+  #timeoutMs: number;
   /** The last appended entry that members sync before they acknowledge it. */
   #syncingIndex = 0;
 
@@ -61,7 +61,7 @@ export class DurableIndexTracker {
     this.#log = log;
     this.mayForget = mayForget;
     this.#hangMs = hangMs;
-    this.#patienceMs = hangMs;
+    this.#timeoutMs = hangMs;
     this.#index = baseIndex;
   }
 
@@ -124,7 +124,7 @@ export class DurableIndexTracker {
   /** A later leader may have cut this log, so what was proposed or wanted in an earlier term may lie beyond its end. */
   beginLeading(lastIndex: number): void {
     this.#proposed = 0;
-    this.#patienceMs = this.#hangMs;
+    this.#timeoutMs = this.#hangMs;
     this.#wasOverdue = false;
     this.#wanted = Math.min(this.#wanted, lastIndex);
   }
@@ -136,9 +136,9 @@ export class DurableIndexTracker {
 
   proposed(index: number, nowMs: number): void {
     this.#proposed = index;
-    if (this.#wasOverdue) this.#patienceMs *= 2;
+    if (this.#wasOverdue) this.#timeoutMs *= 2;
     this.#wasOverdue = false;
-    this.#overdueAtMs = nowMs + this.#patienceMs;
+    this.#overdueAtMs = nowMs + this.#timeoutMs;
   }
 }
 

@@ -1,6 +1,6 @@
 /** Finds out which stored element of an array a schema has made each element of its output from. */
-import { getOwnField, getTypeTag, hasFields } from '../json/values.js';
-import { toKeyScalar } from './tuples.js';
+import { getOwnField, getTypeTag, hasFields } from '../../json/values.js';
+import { toKeyScalar } from '../tuples.js';
 
 /** The search for the elements that a schema has moved takes quadratic time. */
 const MAX_SEARCHED_ELEMENTS = 200;
