@@ -133,6 +133,7 @@ describe('update', () => {
     const without = (tag: z.ZodType, dropped: unknown) =>
       listOf(tag).overwrite((all) => all.filter((line) => !isDeepStrictEqual(line.tag, dropped)));
     const Tags = z.array(z.string());
+    const Notes = z.object({ lines: z.array(z.object({ note: z.int().optional() }).nullable()) });
     type Lines = ({ count: number } | null)[];
 
     /** Returns the stored notes after the change. Each note is the position at which its element was stored. */
@@ -149,7 +150,7 @@ describe('update', () => {
         change(row.lines);
         return Object.assign(row, { total: 1 });
       });
-      const { lines } = (await openRaw().get(1)) as unknown as { lines: ({ note?: number } | null)[] };
+      const { lines } = Notes.parse(await openRaw().get(1));
       return lines.map((line) => line?.note);
     }
 
