@@ -1,5 +1,14 @@
 /** A directory among the tools of a project: Git, nodemon, and the file tracer behind standalone builds. */
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { build } from 'esbuild';
@@ -57,6 +66,9 @@ test("nodemon starts the README's program once, and once more for a change", asy
   for (const name of ['tsx', 'zod']) symlinkSync(join(ROOT, 'node_modules', name), join(modules, name));
   const [, code = ''] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? [];
   writeFileSync(join(directory, 'shop.mts'), code);
+  // Creating a file and filling it are two changes to nodemon, while a rename is one.
+  const settings = join(newDirectory(), 'settings.json');
+  writeFileSync(settings, '{}');
   const script = join(PACKAGES_FOLDER, 'node_modules/nodemon/bin/nodemon.js');
   const flags = ['--no-update-notifier', '--ext', 'mts,json', '--exec', `"${process.execPath}" --import tsx`];
   const nodemon = await runNode([script, ...flags, 'shop.mts'], { directory });
@@ -68,7 +80,7 @@ test("nodemon starts the README's program once, and once more for a change", asy
   };
   try {
     expect(await countStartsAfter(1)).toBe(1);
-    writeFileSync(join(directory, 'settings.json'), '{}');
+    renameSync(settings, join(directory, 'settings.json'));
     expect(await countStartsAfter(2)).toBe(2);
     expect(count('welcome, ada')).toBe(2);
   } finally {
