@@ -78,18 +78,21 @@ async function flushAll(request: Request, parts: FlushParts, router: FlushRouter
     const targets = [...findTargets(parts, router, dropped)].filter(([key]) => !flushed.has(key));
     if (targets.length === 0) return replies;
     const buckets = targets.map(([, bucket]) => bucket);
-    for (const [position, reply] of (await flushBuckets(buckets, request, parts, router)).entries()) {
-      const [key, { id }] = targets[position]!;
-      if (reply instanceof ErrorReply && reply.code === 'UNKNOWN_BUCKET') dropped.add(id);
+    const outcomes = await flushBuckets(buckets, request, parts, router);
+    const { latestEpoch } = known;
+    const hasMap = await conditions.until(() => known.epoch >= latestEpoch, LIMITS.requestTimeoutMs);
+    for (const [position, reply] of outcomes.entries()) {
+      const [key, { id, name }] = targets[position]!;
+      // A drop has other errors too, if only some groups know of it, or another bucket has taken the name.
+      const isGone = known.bucketsByName.get(name)?.id !== id;
+      if (reply instanceof ErrorReply && (isGone || reply.code === 'UNKNOWN_BUCKET')) dropped.add(id);
       else {
         flushed.add(key);
         replies.push(reply);
       }
     }
     if (replies.some((reply) => reply instanceof ErrorReply)) return replies;
-    const { latestEpoch } = known;
-    if (!(await conditions.until(() => known.epoch >= latestEpoch, LIMITS.requestTimeoutMs)))
-      return [...replies, MAP_NOT_STORED];
+    if (!hasMap) return [...replies, MAP_NOT_STORED];
   }
 }
 

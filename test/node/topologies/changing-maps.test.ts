@@ -280,6 +280,45 @@ test.each(['raft', 'primary', 'quorum'] as const)(
   },
 );
 
+test.each(['raft', 'primary'] as const)(
+  'FLUSHALL empties a %s bucket at a node that still knows an eventual one of that name',
+  async (replication) => {
+    const world = new NodeWorld('a', 3);
+    const [first, , away] = await world.startAll();
+    const bucket = { name: 'reused', engine: 'lmdb', ttlMs: 0 } as const;
+    await world.settled(first!.admin.buckets.create({ ...bucket, replication: 'quorum' }));
+    await world.run(first!, ['SET', 'key', 'v'], { bucket: 'reused' });
+    world.separate([2], [0, 1]);
+    await world.pass(3000);
+    await world.settled(first!.admin.buckets.drop('reused'));
+    await world.settled(first!.admin.buckets.create({ ...bucket, replication }));
+    expect(await world.run(first!, ['SET', 'key', 'v'], { bucket: 'reused' })).toBe('+OK');
+    world.fabric.healAll();
+    expect(await world.run(away!, ['FLUSHALL'])).toBe('+OK');
+    expect(await world.run(first!, ['GET', 'key'], { bucket: 'reused' })).toBe(null);
+  },
+);
+
+test.each([0, 1, 2, 3, 4])(
+  'FLUSHALL succeeds %i ms after the drop of a bucket has begun',
+  async (delayMs) => {
+    const world = new NodeWorld('a', 3);
+    const [first, , other] = await world.startAll();
+    for (const name of ['x', 'y']) {
+      await world.settled(
+        first!.admin.buckets.create({ name, replication: 'primary', engine: 'lmdb', ttlMs: 0 }),
+      );
+      await world.run(first!, ['SET', 'k', 'v'], { bucket: name });
+    }
+    await world.pass(1000);
+    const dropping = first!.admin.buckets.drop('x');
+    await world.pass(delayMs);
+    expect(await world.run(other!, ['FLUSHALL'])).toBe('+OK');
+    await world.settled(dropping);
+    expect(await world.run(first!, ['GET', 'k'], { bucket: 'y' })).toBe(null);
+  },
+);
+
 test('writes of one client keep their order when the map changes before the last has started', async () => {
   const world = new NodeWorld('a', 4);
   const { nodes, start } = await fillFounders(world, 3, { buckets: [{ ...BUCKET, quorum: { r: 2, w: 2 } }] });
