@@ -138,20 +138,26 @@ test.each(['leader', 'follower'])(
     await world.pass(3000);
     const leader = findLeader();
     const [follower, absent] = [(leader + 1) % 3, (leader + 2) % 3];
-    world.crash(absent, 'keep');
-    for (let round = 0; round < 8; round++) {
-      for (let value = 0; value < 20; value++) await world.run(nodes[leader]!, ['SET', 'key', value]);
-      await world.pass(5000);
+    const { disk } = world.machines[hanging === 'leader' ? leader : follower]!;
+    // A leader that stays must not wait longer with each hang.
+    for (let hang = 0; hang < (hanging === 'leader' ? 1 : 5); hang++) {
+      world.crash(absent, 'keep');
+      for (let round = 0; round < 8; round++) {
+        for (let value = 0; value < 20; value++) await world.run(nodes[leader]!, ['SET', 'key', value]);
+        await world.pass(5000);
+      }
+      const requests = vi.spyOn(SlotServer.prototype, 'handleRequest').mockImplementation(() => {});
+      onTestFinished(() => requests.mockRestore());
+      const behind = await world.start(absent, options);
+      await world.until('the transfer has begun', () => requests.mock.calls.length > 0);
+      expect(await world.run(nodes[leader]!, ['SET', 'key', 'acknowledged'])).toBe('+OK');
+      disk.hang();
+      requests.mockRestore();
+      await world.until('the member has its state', () => behind.status.ready(), 12_000);
+      expect(await world.run(behind, ['GETSET', 'key', 'new'])).toBe('acknowledged');
+      disk.resume();
+      await world.pass(3000);
     }
-    const requests = vi.spyOn(SlotServer.prototype, 'handleRequest').mockImplementation(() => {});
-    onTestFinished(() => requests.mockRestore());
-    const behind = await world.start(absent, options);
-    await world.until('the transfer has begun', () => requests.mock.calls.length > 0);
-    expect(await world.run(nodes[leader]!, ['SET', 'key', 'acknowledged'])).toBe('+OK');
-    world.machines[hanging === 'leader' ? leader : follower]!.disk.hang();
-    requests.mockRestore();
-    await world.until('the member has its state', () => behind.status.ready(), 12_000);
-    expect(await world.run(behind, ['GETSET', 'key', 'new'])).toBe('acknowledged');
   },
 );
 

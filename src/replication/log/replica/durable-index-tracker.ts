@@ -124,9 +124,14 @@ export class DurableIndexTracker {
   /** A later leader may have cut this log, so what was proposed or wanted in an earlier term may lie beyond its end. */
   beginLeading(lastIndex: number): void {
     this.#proposed = 0;
+    this.resetTimeout();
+    this.#wanted = Math.min(this.#wanted, lastIndex);
+  }
+
+  /** Called when a snapshot is complete, since the next hang of a disk stops writes for as long as the timeout. */
+  resetTimeout(): void {
     this.#timeoutMs = this.#hangMs;
     this.#wasOverdue = false;
-    this.#wanted = Math.min(this.#wanted, lastIndex);
   }
 
   /** Returns whether an entry without data should be proposed now. */

@@ -186,6 +186,7 @@ export abstract class Replica<Read>
       hasAllDataFor: (node) => this.hasAllDataFor(node),
       encodeMetadata: () => this.encodeMetadata(),
       moveOn: () => this.moveOn(),
+      onComplete: () => this.#durableIndexTracker.resetTimeout(),
     });
     this.#receiver = new SnapshotReceiver({
       ...shared,

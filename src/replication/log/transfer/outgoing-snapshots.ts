@@ -29,6 +29,7 @@ export interface OutgoingSnapshotsOptions extends SendingReplica {
   readonly encodeMetadata: () => Buffer;
   /** Adds an entry without an effect. */
   readonly moveOn: () => void;
+  readonly onComplete: () => void;
   readonly wake: () => void;
 }
 
@@ -163,8 +164,9 @@ export class OutgoingSnapshots {
 
   /** Ends an outgoing snapshot. The peer has the state as of `index`, which is undefined if the snapshot failed. */
   #finish(peer: NodeId, index: number | undefined): void {
-    const { host, core, wake } = this.#options;
+    const { host, core, onComplete, wake } = this.#options;
     this.#senders.delete(peer);
+    if (index !== undefined) onComplete();
     core.snapshotFinished(host.memberIds.getMemberId(peer), index);
     wake();
   }
