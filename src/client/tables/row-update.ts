@@ -5,7 +5,7 @@
  *
  * Invariants:
  * - a part that the callback has changed is input as it is, and an unchanged one keeps its stored form;
- * - hidden fields stay only in an object that is unchanged or was changed in place;
+ * - hidden fields stay in an object that is unchanged or was changed in place, and in no other; if that needs a guess, the update rejects;
  * - if the schema accepts what the callback has returned, the input reads the same.
  */
 import { QuoinError } from '../../base/errors.js';
@@ -21,14 +21,13 @@ import {
   retainFields,
   toContent,
 } from '../json/values.js';
-import { isSimilarElement, pairElements } from './writes/element-pairs.js';
+import { type ElementPair, pairElements } from './writes/element-pairs.js';
 
 /** Resolves to the schema's output, or to undefined if the schema rejects the input. */
 type Parse = (input: unknown) => Promise<object | undefined>;
 
 /** A part of a row before an update. */
-interface RowOrigin {
-  readonly stored: unknown;
+interface RowOrigin extends ElementPair {
   readonly read: unknown;
 }
 
@@ -38,19 +37,26 @@ interface MergedRow {
   readonly retained: RetainedFields;
 }
 
+type RowChildren = ReadonlyMap<string, RowOrigin>;
+const NO_CHILDREN: RowChildren = new Map();
+
 const areEqual = (one: unknown, other: unknown): boolean => findDifferingPath(one, other) === undefined;
 
-function listChildren({ stored, read }: RowOrigin): [name: string, origin: RowOrigin][] {
+function findChildren({ stored, read, fieldAtRisk }: RowOrigin): RowChildren {
   if (Array.isArray(stored) && Array.isArray(read))
-    return pairElements(stored, read).map((element, at) => [
-      String(at),
-      { stored: element, read: read[at] as unknown },
-    ]);
-  if (!hasFields(stored) || !hasFields(read)) return [];
-  return Object.entries(read).map(([name, part]) => [
-    name,
-    { stored: getOwnField(stored, name), read: part },
-  ]);
+    return new Map(
+      pairElements(stored, read).map((pair, at) => [
+        String(at),
+        { stored: pair.stored, read: read[at] as unknown, fieldAtRisk: pair.fieldAtRisk ?? fieldAtRisk },
+      ]),
+    );
+  if (!hasFields(stored) || !hasFields(read)) return NO_CHILDREN;
+  return new Map(
+    Object.entries(read).map(([name, part]) => [
+      name,
+      { stored: getOwnField(stored, name), read: part, fieldAtRisk },
+    ]),
+  );
 }
 
 function listHiddenNames({ stored, read }: RowOrigin): string[] {
@@ -59,24 +65,30 @@ function listHiddenNames({ stored, read }: RowOrigin): string[] {
     : [];
 }
 
-/** An element that is paired only by its position may be another one, so its hidden fields can be neither kept nor erased. */
-function checkElementPair(origin: RowOrigin): void {
-  const [hidden] = listHiddenNames(origin);
-  if (hidden === undefined || isSimilarElement(origin.stored, origin.read)) return;
+/** The hidden fields of an element without a certain pair can be neither kept nor erased. */
+function rejectGuess(fieldAtRisk: string | undefined): void {
+  if (fieldAtRisk === undefined) return;
   throw new QuoinError(
     'WRONG_ARGUMENTS',
-    `the callback of update changes an element of an array, whose stored field ${JSON.stringify(hidden)} the schema ignores, and the update would erase that field`,
+    `the callback of update changes an array whose elements cannot be matched with the stored ones, and the update could erase their field ${JSON.stringify(fieldAtRisk)}, which the schema ignores`,
     {
       remedy:
-        'Declare the elements with z.looseObject to keep it, or return a copy of the element to remove it.',
+        'Declare the elements with z.looseObject to keep it, or replace the array with update(key, fields).',
     },
   );
 }
 
-function retainHiddenFields(origin: RowOrigin, retained: RetainedFields): void {
-  const names = listHiddenNames(origin);
-  if (names.length > 0) retained.set(origin.stored as object, new Set(names));
-  for (const [, child] of listChildren(origin)) retainHiddenFields(child, retained);
+/** Returns a hidden field that `row` has more often than `other`. */
+function findLostField(row: MergedRow, other: MergedRow): string | undefined {
+  const list = ({ retained }: MergedRow) =>
+    Map.groupBy(
+      [...retained.values()].flatMap((names) => [...names]),
+      (name) => name,
+    );
+  const kept = list(other);
+  return list(row)
+    .entries()
+    .find(([name, uses]) => uses.length > (kept.get(name)?.length ?? 0))?.[0];
 }
 
 /** Returns a text that equal values share, whatever the order of their fields. */
@@ -94,6 +106,7 @@ export class RowUpdate {
   readonly #before: RowOrigin;
   /** The origin of each object that the callback gets. */
   readonly #origins = new Map<unknown, RowOrigin>();
+  readonly #children = new Map<RowOrigin, RowChildren>();
 
   /** `row` is what the callback is about to get. It may mutate that, so `before.read` is a second copy. */
   constructor(row: object, before: RowOrigin) {
@@ -103,8 +116,16 @@ export class RowUpdate {
 
   #addOrigins(part: unknown, origin: RowOrigin): void {
     if (typeof part !== 'object' || part === null) return;
-    this.#origins.set(part, origin);
-    for (const [name, child] of listChildren(origin)) this.#addOrigins(getOwnField(part, name), child);
+    // A derived field may hold an object that is stored at another path.
+    if (origin.stored !== undefined || !this.#origins.has(part)) this.#origins.set(part, origin);
+    for (const [name, child] of this.#getChildren(origin)) this.#addOrigins(getOwnField(part, name), child);
+  }
+
+  #getChildren(origin: RowOrigin): RowChildren {
+    if (typeof origin.read !== 'object') return NO_CHILDREN;
+    const children = this.#children.get(origin) ?? findChildren(origin);
+    this.#children.set(origin, children);
+    return children;
   }
 
   async merge(returned: unknown, parse: Parse): Promise<MergedRow> {
@@ -121,6 +142,8 @@ export class RowUpdate {
       if (areEqual(expected, await read(completed)))
         return { input: completed, retained: retainFields(completed) };
       if (areEqual(expected, await read(merged.input))) return merged;
+      // A row that the schema rejects gets the schema's error instead.
+      if (merged === paired && expected !== returned) rejectGuess(findLostField(paired, unpaired));
     }
     return output === undefined ? unpaired : asReturned;
   }
@@ -128,7 +151,7 @@ export class RowUpdate {
   #mergeRow(returned: object, pairsElements: boolean): MergedRow {
     const retained: RetainedFields = new Map();
     const mergeFields = (part: object, origin: RowOrigin, keepsHidden: boolean): object => {
-      const children = new Map(listChildren(origin));
+      const children = this.#getChildren(origin);
       const hidden = keepsHidden ? listHiddenNames(origin).filter((name) => !Object.hasOwn(part, name)) : [];
       const merged = Object.fromEntries([
         ...Object.entries(part)
@@ -139,32 +162,51 @@ export class RowUpdate {
       retained.set(merged, new Set(hidden));
       return merged;
     };
-    const mergePart = (part: unknown, atPath: RowOrigin | undefined, isElement = false): unknown => {
-      // An object may have moved.
-      const origin = (pairsElements ? this.#origins.get(part) : undefined) ?? atPath;
-      if (origin?.stored === undefined) return part;
+    const mergeElements = (part: readonly unknown[], origin: RowOrigin): unknown[] => {
+      const children = [...this.#getChildren(origin).values()];
+      const own = new Map(children.map((child) => [child.read, child]));
+      // A copy stands for an equal element that has not come back itself.
+      const returnedParts = new Set(part.map((element) => this.#origins.get(element)?.read));
+      const others = children.filter(({ read }) => !returnedParts.has(read));
+      const former = Map.groupBy(others, ({ read }) => toContentKey(read));
+      return part.map((element) => {
+        const known = this.#origins.get(element);
+        return mergePart(element, known ? own.get(known.read) : former.get(toContentKey(element))?.shift());
+      });
+    };
+    const mergePart = (part: unknown, atPath: RowOrigin | undefined): unknown => {
+      // An object may have moved, or lie at two paths.
+      const known = this.#origins.get(part);
+      const origin = pairsElements && known !== undefined && known.read !== atPath?.read ? known : atPath;
+      if (origin === undefined) return part;
+      if (origin.stored === undefined) {
+        if (typeof part === 'object' && part !== null) rejectGuess(origin.fieldAtRisk);
+        return part;
+      }
       if (this.#isUnchanged(part, origin) && !(pairsElements && this.#hasMovedPart(part, origin.read))) {
-        retainHiddenFields(origin, retained);
+        this.#retainHiddenFields(origin, retained);
         return origin.stored;
       }
-      if (Array.isArray(part)) {
-        if (!pairsElements) return part;
-        // A copy stands for an equal element that has not come back itself.
-        const returnedParts = new Set(part.map((element) => this.#origins.get(element)?.read));
-        const others = listChildren(origin).filter(([, { read }]) => !returnedParts.has(read));
-        const former = Map.groupBy(others, ([, { read }]) => toContentKey(read));
-        return part.map((element: unknown) => {
-          const copied = this.#origins.has(element) ? undefined : former.get(toContentKey(element))?.shift();
-          return mergePart(element, copied?.[1], true);
-        });
-      }
+      if (Array.isArray(part)) return pairsElements ? mergeElements(part, origin) : part;
       if (!hasFields(part) || !hasFields(origin.stored) || isInstance(part)) return part;
-      const isInPlace = this.#origins.get(part)?.read === origin.read;
-      if (isInPlace && isElement) checkElementPair(origin);
+      const isInPlace = known?.read === origin.read;
+      if (isInPlace) rejectGuess(origin.fieldAtRisk);
       return mergeFields(part, origin, isInPlace);
     };
     // The writer keeps the hidden fields of the row itself.
     return { input: mergeFields(returned, this.#before, false), retained };
+  }
+
+  #retainHiddenFields(origin: RowOrigin, retained: RetainedFields): void {
+    const children = [...this.#getChildren(origin).values()];
+    // Without certain pairs, any field may be hidden.
+    if (children.some(({ fieldAtRisk }) => fieldAtRisk !== undefined)) {
+      retainFields(origin.stored, retained);
+      return;
+    }
+    const names = listHiddenNames(origin);
+    if (names.length > 0) retained.set(origin.stored as object, new Set(names));
+    for (const child of children) this.#retainHiddenFields(child, retained);
   }
 
   #isUnchanged(part: unknown, origin: RowOrigin): boolean {

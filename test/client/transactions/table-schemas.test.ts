@@ -205,21 +205,6 @@ describe('update', () => {
     });
   });
 
-  test('rejects a change in place that would erase the ignored fields of an element it cannot match', async () => {
-    const stored = { id: 1, lines: [{ state: 'unknown', count: 1, note: 'newer' }] };
-    await openRaw().set(stored);
-    const Line = z.object({ state: z.enum(['open']).catch('open'), count: z.int() });
-    const change = <Lines extends { lines: { count: number }[] }>(row: Lines): Lines => {
-      row.lines[0]!.count++;
-      return row;
-    };
-    const update = bucket.table('t', Row.extend({ lines: z.array(Line) }), { key }).update(1, change);
-    await expect(update).rejects.toMatchObject({ remedy: expect.stringContaining('z.looseObject') });
-    expect(await openRaw().get(1)).toEqual(stored);
-    await bucket.table('t', Row.extend({ lines: z.array(Line.loose()) }), { key }).update(1, change);
-    expect(await openRaw().get(1)).toMatchObject({ lines: [{ count: 2, note: 'newer' }] });
-  });
-
   test('keeps the ignored fields of an element that the schema normalizes and the callback changes in place', async () => {
     const line = { sku: ' A', day: '2027-01-05', count: 1, note: 'newer' };
     await openRaw().set({ id: 1, lines: [line] });

@@ -1,84 +1,180 @@
-/** Finds out which stored element of an array a schema has made each element of its output from. */
-import { getOwnField, getTypeTag, hasFields } from '../../json/values.js';
+/**
+ * Finds out which stored element of an array a schema has made each element of its output from, although it may sort, filter and convert.
+ *
+ * The schema reads its own output unchanged. So if as many elements have a value after the read as before, they are the same elements.
+ * Such values divide the array into groups, and each group again, until the schema cannot tell the elements of a group apart.
+ */
+import { findDifferingPath, hasFields } from '../../json/values.js';
 import { toKeyScalar } from '../tuples.js';
 
-/** The search for the elements that a schema has moved takes quadratic time. */
-const MAX_SEARCHED_ELEMENTS = 200;
-
-const isSameScalar = (stored: unknown, read: unknown): boolean => toKeyScalar(stored) === toKeyScalar(read);
-
-/** Also accepts what trimming, a change of case or a coercion makes of the stored value. */
-function isSimilarScalar(stored: unknown, read: unknown): boolean {
-  if (getTypeTag(read) === 'Date') return isSameScalar(new Date(toKeyScalar(stored) as string), read);
-  if (typeof read === 'number' && typeof stored === 'string') return Number(stored) === read;
-  const fold = (value: unknown): string => String(toKeyScalar(value)).trim().toLowerCase();
-  return fold(stored) === fold(read);
+export interface ElementPair {
+  /** It is undefined if there is not even a guess. */
+  readonly stored: unknown;
+  /** Only a pair that is not certain has this: a field that the schema ignores, and that a wrong pair would erase or misplace. */
+  readonly fieldAtRisk?: string | undefined;
 }
 
-/** Returns whether two forms of an element agree in the single values that both have. */
-function isSameElement(stored: unknown, read: unknown, agrees = isSameScalar): boolean {
-  if (!hasFields(stored) || !hasFields(read)) return false;
-  return Object.entries(read).every(
-    ([name, field]) => !Object.hasOwn(stored, name) || agrees(stored[name], field),
-  );
+interface Element {
+  readonly position: number;
+  readonly value: unknown;
+  /** The name of each field at any depth, by its path. A path has no positions, because the schema may sort inner arrays too. */
+  readonly names: Map<string, string>;
+  /** Each trait is a path with its value, as it is and without what trimming, a change of case, a coercion or a sort changes. */
+  readonly traits: Map<string, { readonly path: string; readonly isExact: boolean }>;
 }
 
-/** Returns whether the stored part has all that was read, at any depth, so that the schema has only stripped fields. */
-function contains(stored: unknown, read: unknown): boolean {
-  if (Array.isArray(stored) && Array.isArray(read))
-    return stored.length === read.length && stored.every((element, at) => contains(element, read[at]));
-  if (hasFields(stored) && hasFields(read))
-    return Object.entries(read).every(([name, field]) => contains(getOwnField(stored, name), field));
-  return (toKeyScalar(stored) ?? stored) === (toKeyScalar(read) ?? read);
+interface Group {
+  readonly stored: readonly Element[];
+  readonly read: readonly Element[];
 }
 
-interface PairingStep {
-  readonly matches: (stored: unknown, read: unknown) => boolean;
-  readonly keepsPosition?: boolean;
+interface TraitUse {
+  /** How many elements of the group have the trait before and after the read. */
+  readonly stored: number;
+  readonly read: number;
+  /** Whether each stored element has another value in this field. */
+  readonly isKey: boolean;
+  /** Whether the schema may have added this field to some elements. */
+  readonly mayBeDefault: boolean;
 }
 
-export const isSimilarElement = (stored: unknown, read: unknown): boolean =>
-  isSameElement(stored, read, isSimilarScalar);
-const SIMILAR: PairingStep = { matches: isSimilarElement };
-const SIMILAR_IN_PLACE: PairingStep = { matches: isSimilarElement, keepsPosition: true };
+/** Returns whether a trait shows which elements are the same. */
+type Division = (use: TraitUse) => boolean;
 
-/** The surest way comes first. A way counts only if it pairs all objects, because a converted one could take the place of its twin. */
-const PAIRINGS: readonly (readonly PairingStep[])[] = [
-  [{ matches: contains }],
-  [{ matches: isSameElement }],
-  [SIMILAR_IN_PLACE],
-  [SIMILAR],
-  [SIMILAR_IN_PLACE, SIMILAR],
+const DIVISIONS: readonly Division[] = [({ stored, read }) => stored === read];
+/** A dropped element can make up for one that has got its value from the schema, so the surest way comes first. */
+const DIVISIONS_AFTER_DROPS: readonly Division[] = [
+  ({ stored, read, isKey }) => stored === read && isKey,
+  ({ stored, read, mayBeDefault }) => stored === read && !mayBeDefault,
+  ({ stored, read, mayBeDefault }) => stored >= read && !mayBeDefault,
+  ({ stored, read }) => stored >= read,
 ];
 
-/**
- * Returns the stored element of each one that was read, and none twice. A schema may sort or filter an array, so an element's values
- * count for more than its position. `merge` checks the result.
- */
-export function pairElements(stored: readonly unknown[], read: readonly unknown[]): readonly unknown[] {
-  const isSameLength = stored.length === read.length;
-  if (stored.length > MAX_SEARCHED_ELEMENTS)
-    return isSameLength
-      ? stored
-      : read.map((part, at) => (isSimilarElement(stored[at], part) ? stored[at] : undefined));
-  let pairs: unknown[] = [];
-  let unpaired = new Map<number, unknown>();
-  for (const steps of PAIRINGS) {
-    pairs = read.map(() => undefined);
-    unpaired = new Map(stored.entries());
-    for (const { matches, keepsPosition } of steps)
-      for (const [at, part] of read.entries()) {
-        if (!hasFields(part) || pairs[at] !== undefined) continue;
-        const candidates = keepsPosition === true ? [at].values() : unpaired.keys();
-        const found = candidates.find((from) => matches(unpaired.get(from), part));
-        // A way with one step has failed now, and the rest of its search could take quadratic time.
-        if (found === undefined && steps.length === 1) break;
-        if (found === undefined) continue;
-        pairs[at] = stored[found];
-        unpaired.delete(found);
+function fold(value: unknown): string {
+  const text = String(toKeyScalar(value)).trim();
+  const number = /^\d{4}-\d\d/.test(text) ? Date.parse(text) : Number(text);
+  return Number.isNaN(number) ? text.toLowerCase() : String(number);
+}
+
+/** Fields outside `storedPaths` say nothing about a pair, and may lead into a cycle. */
+function describe(value: unknown, position: number, storedPaths?: ReadonlySet<string>): Element {
+  const element: Element = { position, value, names: new Map(), traits: new Map() };
+  const visit = (part: unknown, path: string): void => {
+    if (hasFields(part) || (Array.isArray(part) && part.some((item) => toKeyScalar(item) === undefined)))
+      for (const [name, child] of Object.entries(part)) {
+        const childPath = `${path}/${Array.isArray(part) ? '' : JSON.stringify(name)}`;
+        if (storedPaths?.has(childPath) === false) continue;
+        element.names.set(childPath, Array.isArray(part) ? '' : name);
+        visit(child, childPath);
       }
-    if (read.every((part, at) => !hasFields(part) || pairs[at] !== undefined)) break;
+    else {
+      const values: unknown[] = Array.isArray(part) ? part : [part];
+      element.traits.set(`${path}=${JSON.stringify(values.map(toKeyScalar))}`, { path, isExact: true });
+      element.traits.set(`${path}~${values.map(fold).sort().join()}`, { path, isExact: false });
+    }
+  };
+  visit(value, '');
+  return element;
+}
+
+function countKeys(maps: readonly ReadonlyMap<string, unknown>[]): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const map of maps) for (const key of map.keys()) counts.set(key, (counts.get(key) ?? 0) + 1);
+  return counts;
+}
+
+/** Returns smaller groups, or only one if no value divides the elements. */
+function divide({ stored, read }: Group, isTelling: Division): Group[] {
+  const count = (part: 'names' | 'traits') =>
+    [countKeys(stored.map((one) => one[part])), countKeys(read.map((one) => one[part]))] as const;
+  const [storedTraits, readTraits] = count('traits');
+  const [storedPaths, readPaths] = count('names');
+  const repeatedPaths = new Set(
+    stored.flatMap(({ traits }) =>
+      [...traits].flatMap(([trait, { path }]) => (storedTraits.get(trait) === 1 ? [] : path)),
+    ),
+  );
+  const toKey = ({ traits }: Element): string => {
+    const telling = [...traits].filter(([trait, { path, isExact }]) => {
+      // A schema that removes duplicates may have kept the one in another case.
+      if (!readTraits.has(trait) || (isExact && stored.length > read.length)) return false;
+      const isInAll = storedPaths.get(path) === stored.length;
+      return isTelling({
+        stored: storedTraits.get(trait) ?? 0,
+        read: readTraits.get(trait) ?? 0,
+        isKey: isInAll && !repeatedPaths.has(path),
+        mayBeDefault: !isInAll && readPaths.get(path) === read.length,
+      });
+    });
+    return JSON.stringify(telling.map(([trait]) => trait).sort());
+  };
+  const [before, after] = [Map.groupBy(stored, toKey), Map.groupBy(read, toKey)];
+  const groups = [...new Set([...before.keys(), ...after.keys()])].map((key) => ({
+    stored: before.get(key) ?? [],
+    read: after.get(key) ?? [],
+  }));
+  if (groups.every((group) => group.stored.length >= group.read.length)) return groups;
+  // An element without a candidate may come from any group that has one to spare.
+  const isEven = (group: Group): boolean => group.stored.length === group.read.length;
+  const uneven = groups.filter((group) => !isEven(group));
+  const collect = (side: keyof Group): Element[] =>
+    uneven.flatMap((group) => group[side]).sort((one, other) => one.position - other.position);
+  return [...groups.filter(isEven), { stored: collect('stored'), read: collect('read') }];
+}
+
+function findParts(group: Group): Group[] | undefined {
+  const { stored, read } = group;
+  if (stored.length + read.length <= 2) return undefined;
+  return (stored.length > read.length ? DIVISIONS_AFTER_DROPS : DIVISIONS)
+    .values()
+    .map((division) => divide(group, division))
+    .find((parts) => parts.length > 1);
+}
+
+/** A sort keeps the order of elements that it cannot tell apart. */
+function keepsOrder({ stored, read }: Group): boolean {
+  const areAlike = countKeys(read.map(({ traits }) => traits))
+    .values()
+    .every((count) => count === read.length);
+  return read.every(({ traits }, at) => {
+    const former = stored[at];
+    const agreements = [...traits]
+      .filter(([, { path, isExact }]) => !isExact && former?.names.has(path))
+      .map(([trait]) => former?.traits.has(trait));
+    return agreements.every(Boolean) || (areAlike && agreements.some(Boolean));
+  });
+}
+
+/** Nothing is at risk if enough candidates have only fields that were read, since the others may be those that the schema drops. */
+function findFieldAtRisk({ stored, read }: Group): string | undefined {
+  const readPaths = countKeys(read.map(({ names }) => names));
+  const ignored = stored.flatMap(
+    ({ names }) => names.entries().find(([path, name]) => name !== '' && !readPaths.has(path))?.[1] ?? [],
+  );
+  const candidates = stored.filter(({ names }) => names.size > 0);
+  return candidates.length - ignored.length >= read.length ? undefined : ignored[0];
+}
+
+/** Returns a pair for each element that was read. No stored element is in two pairs. */
+export function pairElements(stored: readonly unknown[], read: readonly unknown[]): ElementPair[] {
+  if (findDifferingPath(stored, read) === undefined) return stored.map((element) => ({ stored: element }));
+  const elements = stored.map((value, at) => describe(value, at));
+  const storedPaths = new Set(elements.flatMap(({ names }) => [...names.keys()]));
+  const groups: Group[] = [
+    { stored: elements, read: read.map((value, at) => describe(value, at, storedPaths)) },
+  ];
+  const pairs: ElementPair[] = [];
+  for (let group = groups.pop(); group !== undefined; group = groups.pop()) {
+    if (group.read.length === 0) continue;
+    const surplus = group.stored.length - group.read.length;
+    const parts = findParts(group);
+    if (parts !== undefined) {
+      for (const part of parts) groups.push(part);
+      continue;
+    }
+    const fieldAtRisk = surplus === 0 && keepsOrder(group) ? undefined : findFieldAtRisk(group);
+    for (const [at, { position }] of group.read.entries())
+      pairs[position] = { stored: surplus === 0 ? group.stored[at]?.value : undefined, fieldAtRisk };
   }
-  const rest = unpaired.values();
-  return isSameLength ? pairs.map((element) => element ?? rest.next().value) : pairs;
+  return pairs;
 }

@@ -1,0 +1,222 @@
+/** `update` keeps the fields that the schema ignores in the elements of an array, whatever the schema does to that array. */
+import * as fc from 'fast-check';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { z } from 'zod';
+import type { Bucket } from '../../../src/client/index.js';
+import { effort } from '../../support/effort.js';
+import { beforeEachWithBucket } from './setup.js';
+
+let bucket: Bucket;
+beforeEachWithBucket('an embedded node', (fresh) => {
+  bucket = fresh;
+});
+beforeEach(() => void vi.spyOn(process, 'emitWarning').mockImplementation(() => {}));
+afterEach(() => void vi.restoreAllMocks());
+
+const RUNS = { seed: 1, numRuns: effort(50, 20) };
+const key = ['id'] as const;
+const Row = z.object({ id: z.number() });
+const Noted = z.object({ lines: z.array(z.object({ note: z.int().optional() })) });
+const openRaw = () => bucket.table('t', Row.loose(), { key });
+const listNotes = async () => Noted.parse(await openRaw().get(1)).lines.map(({ note }) => note);
+
+const Line = z.object({
+  product: z.object({ sku: z.string().trim().toLowerCase() }),
+  count: z.coerce.number(),
+  isGift: z.boolean().default(false),
+  state: z.enum(['open', 'done', 'other']).catch('other'),
+  comment: z
+    .string()
+    .nullish()
+    .transform((text) => text ?? ''),
+  tags: z.array(z.string()).overwrite((tags) => tags.toSorted()),
+  isUrgent: z.boolean().optional(),
+});
+type Line = z.output<typeof Line>;
+const sortBy =
+  (rank: (line: Line) => unknown) =>
+  <One extends Line>(lines: One[]): One[] =>
+    lines.toSorted((one, other) => String(rank(one)).localeCompare(String(rank(other))));
+
+type Arrange = <One extends Line>(lines: One[]) => One[];
+const ORDERS: Record<string, Arrange> = {
+  keeps: (lines) => lines,
+  'sorts by a nested text': sortBy((line) => line.product.sku),
+  'sorts by a default': sortBy((line) => line.isGift),
+  'sorts by a caught value': sortBy((line) => line.state),
+  'sorts by an optional field': sortBy((line) => line.isUrgent),
+};
+const FILTERS: Record<string, Arrange> = {
+  'filters by a value': (lines) => lines.filter((line) => line.state !== 'done'),
+  'filters by a default': (lines) => lines.filter((line) => !line.isGift),
+  'filters by an optional field': (lines) => lines.filter((line) => !line.isUrgent),
+  cuts: (lines) => lines.slice(-3),
+};
+const CHANGES: Record<string, (lines: Line[]) => unknown> = {
+  first: (lines) => lines.slice(0, 1).map((line) => line.count++),
+  all: (lines) => lines.map((line) => line.count++),
+  remove: (lines) => lines.shift(),
+  reverse: (lines) => lines.reverse(),
+};
+
+const storedLine = fc.record(
+  {
+    sku: fc.constantFrom('a', 'A', ' a'),
+    count: fc.constantFrom(1, '1', 2),
+    state: fc.constantFrom('open', 'done', 'other', 'newer'),
+    tags: fc.constantFrom(['a', 'b'], ['b', 'a'], ['c', 'b']),
+    isGift: fc.boolean(),
+    comment: fc.constantFrom(null, '', 'text'),
+    isUrgent: fc.boolean(),
+  },
+  { requiredKeys: ['sku', 'count', 'state', 'tags'], noNullPrototype: true },
+);
+
+/** Each note is the position at which its element is stored. Resolves to whether the update is rejected. */
+async function checkUpdate(lines: object[], arrange: Arrange, change: (lines: Line[]) => unknown) {
+  const stored = { id: 1, lines: lines.map((line, note) => ({ ...line, note })) };
+  await openRaw().set(stored);
+  const expected = arrange(z.array(Line.extend({ note: z.int() })).parse(stored.lines));
+  const before = structuredClone(expected);
+  change(expected);
+  const table = bucket.table('t', Row.extend({ lines: z.array(Line).overwrite(arrange) }), { key });
+  try {
+    await table.update(1, (row) => {
+      change(row.lines);
+      return row;
+    });
+  } catch (error) {
+    expect(error).toMatchObject({ remedy: expect.stringContaining('z.looseObject') });
+    expect(await openRaw().get(1)).toEqual(stored);
+    return true;
+  }
+  const isUnchanged = JSON.stringify(before) === JSON.stringify(expected);
+  expect(await listNotes()).toEqual((isUnchanged ? stored.lines : expected).map(({ note }) => note));
+  return false;
+}
+
+test.each(Object.entries({ ...ORDERS, ...FILTERS }))(
+  'each element with a value of its own keeps its fields if the schema %s',
+  async (_, arrange) => {
+    const property = fc.asyncProperty(
+      fc.array(storedLine, { minLength: 5, maxLength: 7 }),
+      fc.constantFrom(...Object.values(CHANGES)),
+      async (lines, change) => {
+        const own = lines.map(({ sku, ...line }, at) => ({
+          ...line,
+          product: { sku: `${sku}${(at * 5) % 7}` },
+        }));
+        expect(await checkUpdate(own, arrange, change)).toBe(false);
+      },
+    );
+    await fc.assert(property, RUNS);
+  },
+);
+
+test.each(Object.entries(ORDERS))(
+  'elements that look alike keep their fields if the schema %s',
+  async (_, arrange) => {
+    const property = fc.asyncProperty(
+      fc.array(storedLine, { maxLength: 6 }),
+      fc.constantFrom(...Object.values(CHANGES)),
+      async (lines, change) => {
+        const alike = lines.map(({ sku, ...line }) => ({ ...line, product: { sku } }));
+        expect(await checkUpdate(alike, arrange, change)).toBe(false);
+      },
+    );
+    await fc.assert(property, RUNS);
+  },
+);
+
+// Only their position can tell the elements apart that a cut keeps and drops.
+test.each(Object.entries(FILTERS).filter(([name]) => name !== 'cuts'))(
+  'elements that look alike keep their fields or are rejected if the schema %s',
+  async (_, arrange) => {
+    const property = fc.asyncProperty(
+      fc.array(storedLine, { maxLength: 6 }),
+      fc.constantFrom(...Object.values(CHANGES)),
+      async (lines, change) => {
+        const alike = lines.map(({ sku, ...line }) => ({ ...line, product: { sku } }));
+        await checkUpdate(alike, arrange, change);
+      },
+    );
+    await fc.assert(property, RUNS);
+  },
+);
+
+const createLine = (sku: string, fields = {}) => ({
+  product: { sku },
+  count: 1,
+  state: 'open',
+  tags: [],
+  ...fields,
+});
+
+test.each(Object.entries({ ...ORDERS, ...FILTERS }))(
+  '1,000 elements keep their fields if the schema %s',
+  async (_, arrange) => {
+    const lines = Array.from({ length: 1000 }, (_line, at) =>
+      createLine(`${1000 - at}`, at % 3 === 0 && { state: 'done', isGift: true, isUrgent: true }),
+    );
+    expect(await checkUpdate(lines, arrange, CHANGES.first!)).toBe(false);
+  },
+);
+
+const Plain = z.object({ count: z.int(), isDeleted: z.boolean().optional() });
+const Live = (element: z.ZodType<z.output<typeof Plain>>) =>
+  Row.extend({ lines: z.array(element).overwrite((all) => all.filter((line) => !line.isDeleted)) });
+function countFirst<Counted extends { lines: ({ count: number } | null)[] }>(row: Counted): Counted {
+  row.lines[0]!.count++;
+  return row;
+}
+
+test('an update is rejected if a dropped element could be the one that was read, until the remedy is applied', async () => {
+  const stored = {
+    id: 1,
+    lines: [
+      { count: 1, isDeleted: true, note: 0 },
+      { count: 1, note: 1 },
+    ],
+  };
+  await openRaw().set(stored);
+  await expect(bucket.table('t', Live(Plain), { key }).update(1, countFirst)).rejects.toMatchObject({
+    code: 'WRONG_ARGUMENTS',
+    remedy: expect.stringContaining('z.looseObject'),
+  });
+  expect(await openRaw().get(1)).toEqual(stored);
+  await bucket.table('t', Live(Plain.loose()), { key }).update(1, countFirst);
+  expect(await listNotes()).toEqual([1]);
+});
+
+test('a dropped twin does not matter if the element has no ignored fields', async () => {
+  await openRaw().set({ id: 1, lines: [{ count: 1, isDeleted: true }, { count: 1 }] });
+  const row = await bucket.table('t', Live(Plain), { key }).update(1, countFirst);
+  expect(row?.lines).toEqual([{ count: 2 }]);
+});
+
+test('elements keep their fields beside a null that the schema drops', async () => {
+  await openRaw().set({ id: 1, lines: [null, { count: 1, note: 1 }, { count: 1, note: 2 }] });
+  const lines = z.array(Plain.nullable()).overwrite((all) => all.filter((line) => line !== null));
+  await bucket.table('t', Row.extend({ lines }), { key }).update(1, countFirst);
+  expect(await listNotes()).toEqual([1, 2]);
+});
+
+test.each([{}, { last: { count: 5 } }])(
+  'an element that a derived field holds too keeps its fields (stored: %o)',
+  async (derived) => {
+    await openRaw().set({
+      id: 1,
+      lines: [
+        { count: 1, note: 0 },
+        { count: 5, note: 1 },
+      ],
+      ...derived,
+    });
+    const Derived = Row.extend({ lines: z.array(Plain) }).transform((row) => ({
+      ...row,
+      last: row.lines.at(-1),
+    }));
+    await bucket.table('t', Derived, { key }).update(1, countFirst);
+    expect(await listNotes()).toEqual([0, 1]);
+  },
+);
