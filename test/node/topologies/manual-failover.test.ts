@@ -48,6 +48,28 @@ async function startStore(options: StartOptions) {
   };
 }
 
+test('a primary whose damaged log has lost its appointment does not lead in that term again', async () => {
+  const { world, node, order, increment, restart } = await startStore(PAIR);
+  const readTerm = () =>
+    node(0)
+      .status.groupStatus()
+      .find(({ group }) => group === 1)?.local?.term ?? 0;
+  await order(2, 'shard0-replica1');
+  await increment(2, 60);
+  await world.pass(200);
+  world.crash(1, 'keep');
+  expect(await order(2, 'shard0')).toBe('shard0');
+  await increment(2, 3);
+  const lostTerm = readTerm();
+  world.crash(0, 'keep');
+  world.machines[0]!.disk.halve('/data/log/0000000001.log');
+  await restart(1);
+  await world.settled(world.start(0, PAIR));
+  await world.pass(1500);
+  expect(await order(2, 'shard0', true)).toBe('shard0');
+  expect(readTerm()).toBeGreaterThan(lostTerm);
+});
+
 describe('a replaced primary that starts before its successor', () => {
   async function replaceAndStop() {
     const store = await startStore(PAIR);

@@ -71,8 +71,12 @@ export class Survey {
     return !isLaterAppointment(this.#highestEpoch, term);
   }
 
-  chooseEpochFor({ seat }: Candidate): number {
-    return chooseEpoch(this.#highestEpoch, seat);
+  chooseEpochFor({ seat, term }: Candidate): number {
+    // An epoch is stored only after its member is fenced. If that member is below it now, it has lost its log, and may have led since.
+    const mayHaveLed = this.reports
+      .values()
+      .some(({ epoch }) => epoch === this.#highestEpoch && epoch > term);
+    return chooseEpoch(this.#highestEpoch + Number(mayHaveLed), seat);
   }
 
   /** Whether the shard has never had a primary. */
