@@ -37,27 +37,33 @@ interface MergedRow {
   readonly retained: RetainedFields;
 }
 
+/**
+ * Which objects keep their hidden fields. With `untouched` those do not that were changed, or moved out of their array, because
+ * another variant or place may read such a field. With `unpaired` no element of a changed array does.
+ */
+type MergeMode = 'paired' | 'untouched' | 'unpaired';
+
 type RowChildren = ReadonlyMap<string, RowOrigin>;
 const NO_CHILDREN: RowChildren = new Map();
 
 const areEqual = (one: unknown, other: unknown): boolean => findDifferingPath(one, other) === undefined;
 
-function findChildren({ stored, read, fieldAtRisk }: RowOrigin): RowChildren {
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+const hasInnerParts = (value: unknown): boolean => isObject(value) && Object.values(value).some(isObject);
+
+function findChildren({ stored, read }: RowOrigin): RowChildren {
   if (Array.isArray(stored) && Array.isArray(read))
     return new Map(
-      pairElements(stored, read).map((pair, at) => [
-        String(at),
-        { stored: pair.stored, read: read[at] as unknown, fieldAtRisk: pair.fieldAtRisk ?? fieldAtRisk },
-      ]),
+      pairElements(stored, read).map((pair, at) => [String(at), { ...pair, read: read[at] as unknown }]),
     );
   if (!hasFields(stored) || !hasFields(read)) return NO_CHILDREN;
   return new Map(
-    Object.entries(read).map(([name, part]) => [
-      name,
-      { stored: getOwnField(stored, name), read: part, fieldAtRisk },
-    ]),
+    Object.entries(read).map(([name, part]) => [name, { stored: getOwnField(stored, name), read: part }]),
   );
 }
+
+const hasDroppedElements = ({ stored, read }: RowOrigin): boolean =>
+  Array.isArray(stored) && Array.isArray(read) && stored.length > read.length;
 
 function listHiddenNames({ stored, read }: RowOrigin): string[] {
   return hasFields(stored) && hasFields(read)
@@ -65,7 +71,7 @@ function listHiddenNames({ stored, read }: RowOrigin): string[] {
     : [];
 }
 
-/** The hidden fields of an element without a certain pair can be neither kept nor erased. */
+/** The hidden fields of an element without a pair can be neither kept nor erased. */
 function rejectGuess(fieldAtRisk: string | undefined): void {
   if (fieldAtRisk === undefined) return;
   throw new QuoinError(
@@ -73,7 +79,7 @@ function rejectGuess(fieldAtRisk: string | undefined): void {
     `the callback of update changes an array whose elements cannot be matched with the stored ones, and the update could erase their field ${JSON.stringify(fieldAtRisk)}, which the schema ignores`,
     {
       remedy:
-        'Declare the elements with z.looseObject to keep it, or replace the array with update(key, fields).',
+        'Declare the elements and the objects in them with z.looseObject to keep it, or replace the array with update(key, fields).',
     },
   );
 }
@@ -115,14 +121,14 @@ export class RowUpdate {
   }
 
   #addOrigins(part: unknown, origin: RowOrigin): void {
-    if (typeof part !== 'object' || part === null) return;
+    if (!isObject(part)) return;
     // A derived field may hold an object that is stored at another path.
     if (origin.stored !== undefined || !this.#origins.has(part)) this.#origins.set(part, origin);
+    if (!hasInnerParts(part)) return;
     for (const [name, child] of this.#getChildren(origin)) this.#addOrigins(getOwnField(part, name), child);
   }
 
   #getChildren(origin: RowOrigin): RowChildren {
-    if (typeof origin.read !== 'object') return NO_CHILDREN;
     const children = this.#children.get(origin) ?? findChildren(origin);
     this.#children.set(origin, children);
     return children;
@@ -132,23 +138,30 @@ export class RowUpdate {
     const asReturned = { input: returned, retained: new Map() };
     if (!hasFields(returned) || areEqual(this.#before.stored, this.#before.read)) return asReturned;
     const read = (input: unknown) => parse(copyPlainData(input));
-    const [paired, unpaired] = [this.#mergeRow(returned, true), this.#mergeRow(returned, false)];
     const output = await read(returned);
+    const unpaired = this.#mergeRow(returned, 'unpaired');
     // The pairs of elements may be wrong, so they count only if the row reads as it would without them, or as it was returned.
     const expected = output ?? (await read(unpaired.input)) ?? returned;
-    for (const merged of [paired, unpaired]) {
+    const check = async (merged: MergedRow): Promise<MergedRow | undefined> => {
       // A default may differ at each read, so the comparison may need those of the output.
       const completed = alignWithOutput(merged.input, expected, merged.retained);
       if (areEqual(expected, await read(completed)))
         return { input: completed, retained: retainFields(completed) };
-      if (areEqual(expected, await read(merged.input))) return merged;
-      // A row that the schema rejects gets the schema's error instead.
-      if (merged === paired && expected !== returned) rejectGuess(findLostField(paired, unpaired));
-    }
-    return output === undefined ? unpaired : asReturned;
+      return areEqual(expected, await read(merged.input)) ? merged : undefined;
+    };
+    const paired = this.#mergeRow(returned, 'paired');
+    let merged = await check(paired);
+    // Where the schema drops elements, the field that a read reveals may be that of a dropped twin.
+    if (merged === undefined && !this.#children.keys().some(hasDroppedElements))
+      merged = await check(this.#mergeRow(returned, 'untouched'));
+    if (merged !== undefined) return merged;
+    // A row that the schema rejects gets the schema's error instead.
+    if (expected !== returned) rejectGuess(findLostField(paired, unpaired));
+    return (await check(unpaired)) ?? (output === undefined ? unpaired : asReturned);
   }
 
-  #mergeRow(returned: object, pairsElements: boolean): MergedRow {
+  #mergeRow(returned: object, mode: MergeMode): MergedRow {
+    const pairsElements = mode !== 'unpaired';
     const retained: RetainedFields = new Map();
     const mergeFields = (part: object, origin: RowOrigin, keepsHidden: boolean): object => {
       const children = this.#getChildren(origin);
@@ -178,9 +191,9 @@ export class RowUpdate {
       // An object may have moved, or lie at two paths.
       const known = this.#origins.get(part);
       const origin = pairsElements && known !== undefined && known.read !== atPath?.read ? known : atPath;
-      if (origin === undefined) return part;
+      if (origin === undefined || (mode === 'untouched' && origin !== atPath)) return part;
       if (origin.stored === undefined) {
-        if (typeof part === 'object' && part !== null) rejectGuess(origin.fieldAtRisk);
+        if (isObject(part)) rejectGuess(origin.fieldAtRisk);
         return part;
       }
       if (this.#isUnchanged(part, origin) && !(pairsElements && this.#hasMovedPart(part, origin.read))) {
@@ -189,24 +202,20 @@ export class RowUpdate {
       }
       if (Array.isArray(part)) return pairsElements ? mergeElements(part, origin) : part;
       if (!hasFields(part) || !hasFields(origin.stored) || isInstance(part)) return part;
-      const isInPlace = known?.read === origin.read;
-      if (isInPlace) rejectGuess(origin.fieldAtRisk);
-      return mergeFields(part, origin, isInPlace);
+      return mergeFields(part, origin, known?.read === origin.read && mode !== 'untouched');
     };
     // The writer keeps the hidden fields of the row itself.
     return { input: mergeFields(returned, this.#before, false), retained };
   }
 
   #retainHiddenFields(origin: RowOrigin, retained: RetainedFields): void {
-    const children = [...this.#getChildren(origin).values()];
-    // Without certain pairs, any field may be hidden.
-    if (children.some(({ fieldAtRisk }) => fieldAtRisk !== undefined)) {
-      retainFields(origin.stored, retained);
-      return;
-    }
     const names = listHiddenNames(origin);
     if (names.length > 0) retained.set(origin.stored as object, new Set(names));
-    for (const child of children) this.#retainHiddenFields(child, retained);
+    if (!hasInnerParts(origin.read)) return;
+    const children = [...this.#getChildren(origin).values()];
+    // Without a pair, any field may be hidden.
+    if (children.some(({ fieldAtRisk }) => fieldAtRisk !== undefined)) retainFields(origin.stored, retained);
+    else for (const child of children) this.#retainHiddenFields(child, retained);
   }
 
   #isUnchanged(part: unknown, origin: RowOrigin): boolean {

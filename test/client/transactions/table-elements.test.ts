@@ -44,9 +44,10 @@ const ORDERS: Record<string, Arrange> = {
   'sorts by a nested text': sortBy((line) => line.product.sku),
   'sorts by a default': sortBy((line) => line.isGift),
   'sorts by a caught value': sortBy((line) => line.state),
-  'sorts by an optional field': sortBy((line) => line.isUrgent),
 };
-const FILTERS: Record<string, Arrange> = {
+/** These can leave nothing by which to tell twins apart. */
+const UNCERTAIN: Record<string, Arrange> = {
+  'sorts by an optional field': sortBy((line) => line.isUrgent),
   'filters by a value': (lines) => lines.filter((line) => line.state !== 'done'),
   'filters by a default': (lines) => lines.filter((line) => !line.isGift),
   'filters by an optional field': (lines) => lines.filter((line) => !line.isUrgent),
@@ -95,7 +96,7 @@ async function checkUpdate(lines: object[], arrange: Arrange, change: (lines: Li
   return false;
 }
 
-test.each(Object.entries({ ...ORDERS, ...FILTERS }))(
+test.each(Object.entries({ ...ORDERS, ...UNCERTAIN }))(
   'each element with a value of its own keeps its fields if the schema %s',
   async (_, arrange) => {
     const property = fc.asyncProperty(
@@ -129,7 +130,7 @@ test.each(Object.entries(ORDERS))(
 );
 
 // Only their position can tell the elements apart that a cut keeps and drops.
-test.each(Object.entries(FILTERS).filter(([name]) => name !== 'cuts'))(
+test.each(Object.entries(UNCERTAIN).filter(([name]) => name !== 'cuts'))(
   'elements that look alike keep their fields or are rejected if the schema %s',
   async (_, arrange) => {
     const property = fc.asyncProperty(
@@ -152,7 +153,7 @@ const createLine = (sku: string, fields = {}) => ({
   ...fields,
 });
 
-test.each(Object.entries({ ...ORDERS, ...FILTERS }))(
+test.each(Object.entries({ ...ORDERS, ...UNCERTAIN }))(
   '1,000 elements keep their fields if the schema %s',
   async (_, arrange) => {
     const lines = Array.from({ length: 1000 }, (_line, at) =>
@@ -220,3 +221,38 @@ test.each([{}, { last: { count: 5 } }])(
     expect(await listNotes()).toEqual([0, 1]);
   },
 );
+
+test('elements keep their fields if the schema converts all that tells them apart, and does not move them', async () => {
+  const lines = ['555-1', '555-2'].map((phone, note) => ({ phone, count: 1, note }));
+  await openRaw().set({ id: 1, lines });
+  const Phone = Plain.extend({ phone: z.string().overwrite((text) => text.replace('-', '')) });
+  await bucket.table('t', Row.extend({ lines: z.array(Phone) }), { key }).update(1, countFirst);
+  expect(await listNotes()).toEqual([0, 1]);
+});
+
+test('the elements of a tuple keep their fields, also if one ignores what is a default of the other', async () => {
+  await openRaw().set({
+    id: 1,
+    lines: [
+      { count: 1, size: 0, note: 0 },
+      { count: 1, note: 1 },
+    ],
+  });
+  const lines = z.tuple([Plain, Plain.extend({ size: z.int().default(0) })]);
+  await bucket.table('t', Row.extend({ lines }), { key }).update(1, countFirst);
+  expect(await listNotes()).toEqual([0, 1]);
+});
+
+test('an element can move to an array that rejects its ignored fields, and the others keep theirs', async () => {
+  await openRaw().set({
+    id: 1,
+    lines: [
+      { count: 1, note: 0 },
+      { count: 2, note: 1 },
+    ],
+    done: [],
+  });
+  const Lists = Row.extend({ lines: z.array(Plain), done: z.array(Plain.strict()) });
+  await bucket.table('t', Lists, { key }).update(1, (row) => ({ ...row, done: row.lines.splice(0, 1) }));
+  expect(await openRaw().get(1)).toEqual({ id: 1, lines: [{ count: 2, note: 1 }], done: [{ count: 1 }] });
+});

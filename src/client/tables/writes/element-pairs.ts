@@ -3,14 +3,15 @@
  *
  * The schema reads its own output unchanged. So if as many elements have a value after the read as before, they are the same elements.
  * Such values divide the array into groups, and each group again, until the schema cannot tell the elements of a group apart.
+ * A pair can still be wrong, so the caller checks how the result reads.
  */
-import { findDifferingPath, hasFields } from '../../json/values.js';
+import { hasFields } from '../../json/values.js';
 import { toKeyScalar } from '../tuples.js';
 
 export interface ElementPair {
-  /** It is undefined if there is not even a guess. */
+  /** It is undefined if the schema has added the element, or if there are too many candidates. */
   readonly stored: unknown;
-  /** Only a pair that is not certain has this: a field that the schema ignores, and that a wrong pair would erase or misplace. */
+  /** A field of those candidates that the schema ignores. */
   readonly fieldAtRisk?: string | undefined;
 }
 
@@ -51,7 +52,7 @@ const DIVISIONS_AFTER_DROPS: readonly Division[] = [
 ];
 
 function fold(value: unknown): string {
-  const text = String(toKeyScalar(value)).trim();
+  const text = String(typeof value === 'bigint' ? value : toKeyScalar(value)).trim();
   const number = /^\d{4}-\d\d/.test(text) ? Date.parse(text) : Number(text);
   return Number.isNaN(number) ? text.toLowerCase() : String(number);
 }
@@ -131,33 +132,33 @@ function findParts(group: Group): Group[] | undefined {
     .find((parts) => parts.length > 1);
 }
 
-/** A sort keeps the order of elements that it cannot tell apart. */
-function keepsOrder({ stored, read }: Group): boolean {
-  const areAlike = countKeys(read.map(({ traits }) => traits))
-    .values()
-    .every((count) => count === read.length);
-  return read.every(({ traits }, at) => {
-    const former = stored[at];
-    const agreements = [...traits]
-      .filter(([, { path, isExact }]) => !isExact && former?.names.has(path))
-      .map(([trait]) => former?.traits.has(trait));
-    return agreements.every(Boolean) || (areAlike && agreements.some(Boolean));
-  });
+/** Returns the pairs of a group that no value divides. A sort keeps the order of elements that it cannot tell apart. */
+function pairInOrder({ stored, read }: Group): ElementPair[] {
+  if (stored.length === read.length) return stored.map(({ value }) => ({ stored: value }));
+  const readPaths = countKeys(read.map(({ names }) => names));
+  const findIgnored = ({ names }: Element): string | undefined =>
+    names.entries().find(([path, name]) => name !== '' && !readPaths.has(path))?.[1];
+  // If enough objects have no ignored fields, the others may be those that the schema drops.
+  const complete = stored.filter((one) => one.names.size > 0 && findIgnored(one) === undefined);
+  if (complete.length >= read.length) return read.map((_, at) => ({ stored: complete[at]?.value }));
+  const fieldAtRisk = stored.map(findIgnored).find((name) => name !== undefined);
+  return read.map(() => ({ stored: undefined, fieldAtRisk }));
 }
 
-/** Nothing is at risk if enough candidates have only fields that were read, since the others may be those that the schema drops. */
-function findFieldAtRisk({ stored, read }: Group): string | undefined {
-  const readPaths = countKeys(read.map(({ names }) => names));
-  const ignored = stored.flatMap(
-    ({ names }) => names.entries().find(([path, name]) => name !== '' && !readPaths.has(path))?.[1] ?? [],
-  );
-  const candidates = stored.filter(({ names }) => names.size > 0);
-  return candidates.length - ignored.length >= read.length ? undefined : ignored[0];
+/** Returns whether the schema has only added or stripped fields, or made dates. */
+function isInPlace(stored: unknown, read: unknown): boolean {
+  if (Array.isArray(stored) && Array.isArray(read))
+    return stored.length === read.length && stored.every((element, at) => isInPlace(element, read[at]));
+  if (hasFields(stored) && hasFields(read))
+    return Object.keys(read).every(
+      (name) => !Object.hasOwn(stored, name) || isInPlace(stored[name], read[name]),
+    );
+  return stored === read || stored === toKeyScalar(read);
 }
 
 /** Returns a pair for each element that was read. No stored element is in two pairs. */
 export function pairElements(stored: readonly unknown[], read: readonly unknown[]): ElementPair[] {
-  if (findDifferingPath(stored, read) === undefined) return stored.map((element) => ({ stored: element }));
+  if (isInPlace(stored, read)) return stored.map((element) => ({ stored: element }));
   const elements = stored.map((value, at) => describe(value, at));
   const storedPaths = new Set(elements.flatMap(({ names }) => [...names.keys()]));
   const groups: Group[] = [
@@ -166,15 +167,9 @@ export function pairElements(stored: readonly unknown[], read: readonly unknown[
   const pairs: ElementPair[] = [];
   for (let group = groups.pop(); group !== undefined; group = groups.pop()) {
     if (group.read.length === 0) continue;
-    const surplus = group.stored.length - group.read.length;
     const parts = findParts(group);
-    if (parts !== undefined) {
-      for (const part of parts) groups.push(part);
-      continue;
-    }
-    const fieldAtRisk = surplus === 0 && keepsOrder(group) ? undefined : findFieldAtRisk(group);
-    for (const [at, { position }] of group.read.entries())
-      pairs[position] = { stored: surplus === 0 ? group.stored[at]?.value : undefined, fieldAtRisk };
+    if (parts !== undefined) for (const part of parts) groups.push(part);
+    else for (const [at, pair] of pairInOrder(group).entries()) pairs[group.read[at]!.position] = pair;
   }
   return pairs;
 }
