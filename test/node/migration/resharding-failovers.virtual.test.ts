@@ -404,3 +404,17 @@ test('a shard that has begun again during a halving keeps its newer values', asy
   await world.pass(2000);
   expect(await world.run(emptied, ['GET', key])).toBe('after');
 });
+
+test('a new primary that loses its store gets the imported slots from its replica, without a wait for each import', async () => {
+  const shards = shardsOn([PRIMARY, REPLICA], [WITNESS], [TARGET, TARGET_REPLICA], [OTHER_TARGET]);
+  const options = { shards, buckets: BUCKETS };
+  const { world, primary, early, late } = await planResharding({ shards });
+  for (const number of [TARGET, TARGET_REPLICA, OTHER_TARGET]) await world.start(number, options);
+  await world.until('the last slot has arrived', () => hasArrived(primary, late));
+  await world.pass(10_000);
+  world.crash(TARGET, 'keep');
+  world.contents[TARGET]!.wipe();
+  const target = await world.settled(world.start(TARGET, options));
+  await world.until('it is ready', () => target.status.ready(), 40_000);
+  expect(await world.run(target, ['GETSET', early, 'after'])).toBe('before');
+});

@@ -3,6 +3,7 @@
  * copy, whichever other members are lost. The member still acknowledges entries meanwhile.
  *
  * If the source cannot send the slots, a follower asks for a snapshot of its own group, and a leader hands over.
+ * An appointed leader cannot, so it goes on, and fetches them from its own group.
  *
  * Invariant: an import is applied without its slots only when they can come in no other way. They are then missing,
  * like damaged ones.
@@ -23,11 +24,14 @@ type WaitingReplica = Pick<SlotReplica, 'host' | 'leader' | 'votersWithData' | '
 export class ImportWait {
   readonly #replica: WaitingReplica;
   readonly #importer: SlotImporter;
+  readonly #isRepairAhead: (index: number) => boolean;
   #wait: { readonly index: number; readonly sinceMs: number } | undefined;
 
-  constructor(replica: WaitingReplica, importer: SlotImporter) {
+  /** `isRepairAhead` returns whether this leader cannot hand over, and gets slots from a member that has applied the entry. */
+  constructor(replica: WaitingReplica, importer: SlotImporter, isRepairAhead: (index: number) => boolean) {
     this.#replica = replica;
     this.#importer = importer;
+    this.#isRepairAhead = isRepairAhead;
   }
 
   /** Returns whether the import entry at this index must wait, and has its slots fetched if so. */
@@ -53,7 +57,8 @@ export class ImportWait {
 
   /** A voter that has the entry would have taken over from this leader if it had the slots. Any other voter may still have them. */
   #givesUp(index: number): boolean {
-    if (this.#quietMs < GIVE_UP_MS) return false;
+    // A log can have hundreds of imports, so a wait for each would stop the group for many minutes.
+    if (this.#quietMs < GIVE_UP_MS && !this.#isRepairAhead(index)) return false;
     const replica = this.#replica;
     return (
       replica.leader === replica.host.self &&

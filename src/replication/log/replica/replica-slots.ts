@@ -76,9 +76,13 @@ export class ReplicaSlots {
     this.copies = replica.policy.revocable?.createImportedCopies(replica);
     this.#migrator = new SlotMigrator(view, this.#witnesses, unsent);
     this.#importer = new SlotImporter(view);
-    this.importWait = new ImportWait(view, this.#importer);
     this.#server = new SlotServer(view);
     this.fetcher = new SlotFetcher(view, erased);
+    this.importWait = new ImportWait(
+      view,
+      this.#importer,
+      (index) => !replica.policy.slotRules.handsOverWhenIncomplete && this.fetcher.waitsForEntry(index),
+    );
     this.comparison = new SlotComparison(view, this.fetcher);
     this.recordRepair = new RecordRepair(view, this.fetcher);
   }

@@ -380,6 +380,11 @@ export class SlotFetcher implements SlotTarget {
     return hasAnyoneMore && nowMs - this.#ledWithoutSinceMs >= LEADS_WITHOUT_MS;
   }
 
+  /** Returns whether missing slots have arrived from a member that has applied this entry, and wait for the log here to reach it. */
+  waitsForEntry(index: number): boolean {
+    return (this.#transfer?.waitingIndex ?? 0) >= index;
+  }
+
   /** Whether no connected member has any of the slots that are needed here. */
   get hasNoBetterSource(): boolean {
     const { host } = this.#replica;

@@ -74,6 +74,11 @@ export class SlotReceiver {
     return this.#next + this.#waiting.length > 0;
   }
 
+  /** The index that the sender had applied for the chunk that waits here, or 0. */
+  get waitingIndex(): number {
+    return this.#waiting[0]?.index ?? 0;
+  }
+
   receive(chunk: SlotChunk): void {
     this.lastHeardMs = this.#host.env.clock.monotonicMs();
     if (chunk.number === this.#next + this.#waiting.length) {
