@@ -151,6 +151,28 @@ describe('a receiver', () => {
     expect(replica.status().lastIndex).toBe(lastIndex);
   });
 
+  test('continues its log from the snapshot only when the entries that have just arrived are in it', () => {
+    const { world, replica, snapshot, tell } = beginSnapshot('fetched', true);
+    const { core, groupLog } = replica;
+    const planRestore = core.planRestore.bind(core);
+    vi.spyOn(core, 'planRestore').mockImplementationOnce((index, term) => {
+      const { lastIndex, leader } = replica.status();
+      const entries = Array.from({ length: index - lastIndex }, (_, at) => entry(lastIndex + at + 1, term));
+      core.step(leader!, append(term, [lastIndex, replica.getTerm(lastIndex)], entries), 0);
+      replica.markDirty();
+      return planRestore(index, term);
+    });
+    const restore = core.restore.bind(core);
+    const terms: number[] = [];
+    vi.spyOn(core, 'restore').mockImplementation((index, term, configuration) => {
+      terms.push(groupLog.term(index));
+      restore(index, term, configuration);
+    });
+    tell('end');
+    world.until('the snapshot is installed', () => replica.state.current.name === 'whole');
+    expect(terms).toEqual([snapshot.baseTerm]);
+  });
+
   test('keeps the acknowledged entries that follow the snapshot in its log', () => {
     const { world, leader, follower, untilApplied } = startGroup();
     const { replica } = follower;

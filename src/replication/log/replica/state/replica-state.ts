@@ -237,8 +237,13 @@ export class ReplicaState {
     const isRestoring = spool !== undefined || policy.mayDiverge;
     if (isRestoring) policy.setRestoring(true);
     this.appliedIndex = index;
-    this.#afterCheckpoint(() => {
+    const continueLog = (): void => {
       const plan = core.planRestore(index, term);
+      // The entry may have arrived in this turn. Until the core has written it, a checkpoint would not find its term.
+      if (plan === 'keep-log' && core.hasEffects() && replica.groupLog.term(index) !== term) {
+        this.#afterCheckpoint(continueLog);
+        return;
+      }
       if (plan === 'ignore') {
         invariant(!isRestoring, 'the log of a restoring member continues from its snapshot');
         // This log begins after the snapshot, or this node leads by now. So the state still has to arrive.
@@ -258,7 +263,8 @@ export class ReplicaState {
         onInstalled();
       }
       host.driver.markDirty(replica);
-    });
+    };
+    this.#afterCheckpoint(continueLog);
   }
 
   /** Ends the installation or the replay of a decided snapshot. */
