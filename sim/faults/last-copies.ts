@@ -20,9 +20,10 @@ interface Copy {
   readonly replica: DataReplica;
 }
 
+/** A member that has lost its state does not know that it is one, but its log still shows how far the others are behind. */
 function listCopies({ monitor }: Cluster): Copy[] {
   return monitor.replicas.flatMap(({ node, replica }) =>
-    replica instanceof DataReplica && replica.isMember ? [{ node, replica }] : [],
+    replica instanceof DataReplica && (replica.isMember || replica.stateMissing) ? [{ node, replica }] : [],
   );
 }
 

@@ -42,6 +42,20 @@ test.each([
   expect(mayLoseStore(cluster as never, replicas[0]!.node as never)).toBe(mayLose);
 });
 
+test('a store may not be lost if the other copy is behind the log of a member that has lost its state', () => {
+  const withLog = (first: number, last: number) => ({
+    groupLog: { ...describeLog(2), firstIndex: () => first, lastIndex: () => last },
+  });
+  const stateless = { isMember: false, stateMissing: true, state: { rules: { hasCopy: false } } };
+  const replicas = [withLog(1, 9), withLog(1, 5), { ...stateless, ...withLog(8, 9) }].map(describeCopy);
+  const cluster = {
+    monitor: { replicas },
+    damage: { isSound: () => true },
+    power: { isOtherWeak: () => false },
+  };
+  expect(mayLoseStore(cluster as never, replicas[0]!.node as never)).toBe(false);
+});
+
 test.each([
   [9, false, true],
   [8, false, false],
