@@ -34,7 +34,7 @@ import { CALM_NETWORK } from './env/network-faults.js';
 import { SeededRandom } from './env/random.js';
 import { Scheduler } from './env/scheduler.js';
 import { FaultInjectors } from './faults/injectors.js';
-import { awaitsAbsentCopy, maySpareNode } from './faults/last-copies.js';
+import { awaitsAbsentCopy, mayRetireNode, maySpareNode } from './faults/last-copies.js';
 import { LastingFaultTest, selectLastingFault } from './faults/lasting-fault.js';
 import { sendOversizedSnapshot } from './faults/oversized-snapshot.js';
 import { mayWaitForAll } from './faults/power.js';
@@ -352,7 +352,7 @@ class Run {
     };
     if (this.#swarm.healOnlyMajority && this.#toleratesFailure && canSpareNode(this.#swarm, losses)) {
       const dead = this.#random.fork('heal').pick(nodes);
-      if (maySpareNode(this.#cluster, dead) && !nodes.some((node) => node !== dead && mayWaitForAll(node))) {
+      if (mayRetireNode(this.#cluster, dead) && !nodes.some((node) => node !== dead && mayWaitForAll(node))) {
         dead.retired = true;
         this.#counters.deadNodes++;
         this.#cluster.kill(dead, 'keep');

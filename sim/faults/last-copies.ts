@@ -132,3 +132,15 @@ export function maySpareNode(cluster: Cluster, node: ClusterNode): boolean {
   const meetsDamage = cluster.nodes.some((other) => other !== node && cluster.damage.hasStoreDamage(other));
   return meetsDamage ? mayLoseNode(cluster, node) : !cluster.power.isOtherWeak(node);
 }
+
+/** Like `maySpareNode`, for a node that never returns. A member with damaged entries waits for it, unless a third member has them. */
+export function mayRetireNode(cluster: Cluster, node: ClusterNode): boolean {
+  const copies = listCopies(cluster);
+  const needsNode = ({ node: damaged, replica: { logNumber, groupLog } }: Copy): boolean => {
+    if (damaged === node || !cluster.damage.has(damaged, 'log')) return false;
+    const others = copies.filter((copy) => copy.node !== damaged && copy.replica.logNumber === logNumber);
+    const complete = others.filter(({ replica }) => replica.groupLog.lastIndex() >= groupLog.lastIndex());
+    return others.some((copy) => copy.node === node) && complete.every((copy) => copy.node === node);
+  };
+  return !copies.some(needsNode) && maySpareNode(cluster, node);
+}

@@ -1,7 +1,7 @@
 /** The rule that keeps a fault from taking the last copy, on replicas that are only described. */
 import { expect, test } from 'vitest';
 import { mayLoseLogEnd } from '../../../sim/faults/failovers.js';
-import { mayLoseStore } from '../../../sim/faults/last-copies.js';
+import { mayLoseStore, mayRetireNode } from '../../../sim/faults/last-copies.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 
 function describeLog(term: number) {
@@ -55,6 +55,29 @@ test('a store may not be lost if the other copy is behind the log of a member th
   };
   expect(mayLoseStore(cluster as never, replicas[0]!.node as never)).toBe(false);
 });
+
+test.each([
+  [9, true],
+  [8, false],
+])(
+  'beside a damaged log of 9 entries and an intact one of %i, the third node may die for good: %s',
+  (lastIndex, mayRetire) => {
+    const replicas = [9, 9, lastIndex].map((last) =>
+      describeCopy({ groupLog: { ...describeLog(2), lastIndex: () => last } }),
+    );
+    const nodes = replicas.map(({ node }) => node);
+    const cluster = {
+      nodes,
+      monitor: { replicas },
+      damage: {
+        has: (node: object, what: string) => node === nodes[1] && what === 'log',
+        hasStoreDamage: () => false,
+      },
+      power: { isOtherWeak: () => false },
+    };
+    expect(mayRetireNode(cluster as never, nodes[0] as never)).toBe(mayRetire);
+  },
+);
 
 test.each([
   [9, false, true],
