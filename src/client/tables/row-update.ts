@@ -14,13 +14,12 @@ import {
   copyPlainData,
   findDifferingPath,
   getOwnField,
-  getTypeTag,
   hasFields,
   isInstance,
   type RetainedFields,
   retainFields,
-  toContent,
 } from '../json/values.js';
+import { listChanged, matchCopies } from './writes/element-copies.js';
 import { type ElementPair, pairElements } from './writes/element-pairs.js';
 
 /** Resolves to the schema's output, or to undefined if the schema rejects the input. */
@@ -37,11 +36,12 @@ interface MergedRow {
   readonly retained: RetainedFields;
 }
 
-/**
- * Which objects keep their hidden fields. With `untouched` those do not that were changed, or moved out of their array, because
- * another variant or place may read such a field. With `unpaired` no element of a changed array does.
- */
-type MergeMode = 'paired' | 'untouched' | 'unpaired';
+/** With `unpaired`, no element of a changed array keeps its hidden fields. */
+type MergeMode = 'paired' | 'unpaired';
+
+/** What has happened to an object: the names of its changed fields as JSON, or that it has left its array. */
+type Change = string;
+const MOVED: Change = 'moved';
 
 type RowChildren = ReadonlyMap<string, RowOrigin>;
 const NO_CHILDREN: RowChildren = new Map();
@@ -79,7 +79,7 @@ function rejectGuess(fieldAtRisk: string | undefined): void {
     `the callback of update changes an array whose elements cannot be matched with the stored ones, and the update could erase their field ${JSON.stringify(fieldAtRisk)}, which the schema ignores`,
     {
       remedy:
-        'Declare the elements and the objects in them with z.looseObject to keep it, or replace the array with update(key, fields).',
+        'Declare the elements and the objects in them with z.looseObject to keep it, change them in place instead of copying them, or replace the array with update(key, fields).',
     },
   );
 }
@@ -95,17 +95,6 @@ function findLostField(row: MergedRow, other: MergedRow): string | undefined {
   return list(row)
     .entries()
     .find(([name, uses]) => uses.length > (kept.get(name)?.length ?? 0))?.[0];
-}
-
-/** Returns a text that equal values share, whatever the order of their fields. */
-function toContentKey(value: unknown, ancestors: readonly object[] = []): string {
-  if (typeof value === 'string') return JSON.stringify(value);
-  if (typeof value !== 'object' || value === null) return String(value);
-  if (ancestors.includes(value)) return 'cycle';
-  const fields = Object.entries(toContent(value, getTypeTag(value)))
-    .filter(([, field]) => field !== undefined)
-    .map(([name, field]) => `${name}:${toContentKey(field, [...ancestors, value])}`);
-  return `{${fields.sort().join()}}`;
 }
 
 export class RowUpdate {
@@ -149,20 +138,41 @@ export class RowUpdate {
         return { input: completed, retained: retainFields(completed) };
       return areEqual(expected, await read(merged.input)) ? merged : undefined;
     };
-    const paired = this.#mergeRow(returned, 'paired');
+    const changes = new Set<Change>();
+    const paired = this.#mergeRow(returned, 'paired', (change) => changes.add(change).has(change));
     let merged = await check(paired);
     // Where the schema drops elements, the field that a read reveals may be that of a dropped twin.
     if (merged === undefined && !this.#children.keys().some(hasDroppedElements))
-      merged = await check(this.#mergeRow(returned, 'untouched'));
+      merged = await this.#mergeWithoutRevealed(returned, changes, check);
     if (merged !== undefined) return merged;
     // A row that the schema rejects gets the schema's error instead.
     if (expected !== returned) rejectGuess(findLostField(paired, unpaired));
     return (await check(unpaired)) ?? (output === undefined ? unpaired : asReturned);
   }
 
-  #mergeRow(returned: object, mode: MergeMode): MergedRow {
-    const pairsElements = mode !== 'unpaired';
+  /** Another variant or place may read a hidden field, so the objects whose change reveals one lose theirs. */
+  async #mergeWithoutRevealed(
+    returned: object,
+    changes: ReadonlySet<Change>,
+    check: (merged: MergedRow) => Promise<MergedRow | undefined>,
+  ): Promise<MergedRow | undefined> {
+    const harmless = new Set<Change>();
+    const attempt = () => check(this.#mergeRow(returned, 'paired', (change) => harmless.has(change)));
+    let best = await attempt();
+    if (best === undefined) return undefined;
+    for (const change of changes) {
+      harmless.add(change);
+      const merged = await attempt();
+      if (merged === undefined) harmless.delete(change);
+      else best = merged;
+    }
+    return best;
+  }
+
+  #mergeRow(returned: object, mode: MergeMode, keepsAfter = (_change: Change) => true): MergedRow {
+    const pairsElements = mode === 'paired';
     const retained: RetainedFields = new Map();
+    const ancestors = new Set<unknown>();
     const mergeFields = (part: object, origin: RowOrigin, keepsHidden: boolean): object => {
       const children = this.#getChildren(origin);
       const hidden = keepsHidden ? listHiddenNames(origin).filter((name) => !Object.hasOwn(part, name)) : [];
@@ -180,18 +190,31 @@ export class RowUpdate {
       const own = new Map(children.map((child) => [child.read, child]));
       // A copy stands for an equal element that has not come back itself.
       const returnedParts = new Set(part.map((element) => this.#origins.get(element)?.read));
-      const others = children.filter(({ read }) => !returnedParts.has(read));
-      const former = Map.groupBy(others, ({ read }) => toContentKey(read));
-      return part.map((element) => {
+      const copies = matchCopies(
+        new Map(part.entries().filter(([, element]) => !this.#origins.has(element))),
+        new Map(children.entries().filter(([, { read }]) => !returnedParts.has(read))),
+      );
+      for (const doubtful of copies.doubtful) rejectGuess(this.#findHiddenName(doubtful));
+      return part.map((element, at) => {
         const known = this.#origins.get(element);
-        return mergePart(element, known ? own.get(known.read) : former.get(toContentKey(element))?.shift());
+        return mergePart(element, known ? own.get(known.read) : copies.origins.get(at));
       });
+    };
+    // A new object may hold some that the callback has got.
+    const mergeNewPart = (part: unknown): unknown => {
+      if (!pairsElements || !hasInnerParts(part) || ancestors.has(part)) return part;
+      if (!Array.isArray(part) && (!hasFields(part) || isInstance(part))) return part;
+      ancestors.add(part);
+      const entries = Object.entries(part).map(([name, child]) => [name, mergePart(child, undefined)]);
+      ancestors.delete(part);
+      return Array.isArray(part) ? entries.map(([, child]) => child) : Object.fromEntries(entries);
     };
     const mergePart = (part: unknown, atPath: RowOrigin | undefined): unknown => {
       // An object may have moved, or lie at two paths.
       const known = this.#origins.get(part);
       const origin = pairsElements && known !== undefined && known.read !== atPath?.read ? known : atPath;
-      if (origin === undefined || (mode === 'untouched' && origin !== atPath)) return part;
+      if (origin === undefined) return mergeNewPart(part);
+      if (origin !== atPath && !keepsAfter(MOVED)) return part;
       if (origin.stored === undefined) {
         if (isObject(part)) rejectGuess(origin.fieldAtRisk);
         return part;
@@ -202,10 +225,21 @@ export class RowUpdate {
       }
       if (Array.isArray(part)) return pairsElements ? mergeElements(part, origin) : part;
       if (!hasFields(part) || !hasFields(origin.stored) || isInstance(part)) return part;
-      return mergeFields(part, origin, known?.read === origin.read && mode !== 'untouched');
+      const hasHidden = known?.read === origin.read && listHiddenNames(origin).length > 0;
+      return mergeFields(
+        part,
+        origin,
+        hasHidden && keepsAfter(JSON.stringify(listChanged(origin.read, part))),
+      );
     };
     // The writer keeps the hidden fields of the row itself.
     return { input: mergeFields(returned, this.#before, false), retained };
+  }
+
+  #findHiddenName(origin: RowOrigin): string | undefined {
+    const retained: RetainedFields = new Map();
+    this.#retainHiddenFields(origin, retained);
+    return [...retained.values()].flatMap((names) => [...names])[0];
   }
 
   #retainHiddenFields(origin: RowOrigin, retained: RetainedFields): void {

@@ -256,3 +256,92 @@ test('an element can move to an array that rejects its ignored fields, and the o
   await bucket.table('t', Lists, { key }).update(1, (row) => ({ ...row, done: row.lines.splice(0, 1) }));
   expect(await openRaw().get(1)).toEqual({ id: 1, lines: [{ count: 2, note: 1 }], done: [{ count: 1 }] });
 });
+
+const Counts = Row.extend({ lines: z.array(Plain) });
+const storeCounts = (...counts: number[]) =>
+  openRaw().set({ id: 1, lines: counts.map((count, note) => ({ count, note })) });
+
+test('an update is rejected if a changed copy could be the copy of its neighbour, and a change in place is not', async () => {
+  await storeCounts(1, 2, 3);
+  const table = bucket.table('t', Counts, { key });
+  await expect(
+    table.update(1, (row) => ({ ...row, lines: row.lines.map(({ count }) => ({ count: count + 1 })) })),
+  ).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS', remedy: expect.stringContaining('in place') });
+  await table.update(1, (row) => {
+    for (const line of row.lines) line.count++;
+    return row;
+  });
+  expect(await listNotes()).toEqual([0, 1, 2]);
+});
+
+test('a copy keeps its own fields if its twin is changed', async () => {
+  await storeCounts(1, 1);
+  await bucket.table('t', Counts, { key }).update(1, (row) => countFirst(structuredClone(row)));
+  expect(await listNotes()).toEqual([undefined, 1]);
+});
+
+test('unchanged copies keep their fields when a changed one is sorted past them', async () => {
+  const lines = ['a', 'b', 'c'].map((name, note) => ({ name, count: note, note }));
+  await openRaw().set({ id: 1, lines });
+  const Named = Row.extend({ lines: z.array(Plain.extend({ name: z.string() })) });
+  await bucket.table('t', Named, { key }).update(1, (row) => ({
+    ...row,
+    lines: row.lines
+      .map((line) => ({ ...line, count: line.name === 'a' ? 9 : line.count }))
+      .sort((one, other) => one.count - other.count),
+  }));
+  expect(await listNotes()).toEqual([1, 2, undefined]);
+});
+
+test('unchanged objects keep their fields inside the changed copy of an element', async () => {
+  const lines = [{ count: 1, note: 0 }];
+  await openRaw().set({ id: 1, orders: [{ name: 'a', lines }], pages: [lines] });
+  const Nested = Row.extend({
+    orders: z.array(z.object({ name: z.string(), lines: z.array(Plain) })),
+    pages: z.array(z.array(Plain)),
+  });
+  await bucket.table('t', Nested, { key }).update(1, (row) => ({
+    ...row,
+    orders: row.orders.map((order) => ({ ...order, name: 'b' })),
+    pages: row.pages.map((page) => [...page, { count: 2 }]),
+  }));
+  expect(await openRaw().get(1)).toEqual({
+    id: 1,
+    orders: [{ name: 'b', lines }],
+    pages: [[...lines, { count: 2 }]],
+  });
+});
+
+test('an element that is changed in place keeps its fields beside one whose new variant would read them', async () => {
+  const line = { kind: 'plain', count: 1 };
+  await openRaw().set({ id: 1, lines: [0, 1].map((note) => ({ ...line, note })) });
+  const Variant = z.discriminatedUnion('kind', [
+    Plain.extend({ kind: z.literal('plain') }),
+    Plain.extend({ kind: z.literal('noted'), note: z.int().optional() }),
+  ]);
+  await bucket.table('t', Row.extend({ lines: z.array(Variant) }), { key }).update(1, (row) => {
+    row.lines[1]!.kind = 'noted';
+    return countFirst(row);
+  });
+  expect(await listNotes()).toEqual([0, undefined]);
+});
+
+test('an element that is changed in place keeps its fields beside one whose new array rejects them', async () => {
+  await storeCounts(1, 2);
+  await openRaw().update(1, { done: [] });
+  const Lists = Counts.extend({ done: z.array(Plain.strict()) });
+  await bucket
+    .table('t', Lists, { key })
+    .update(1, (row) => countFirst({ ...row, done: row.lines.splice(0, 1) }));
+  expect(await openRaw().get(1)).toEqual({ id: 1, lines: [{ count: 3, note: 1 }], done: [{ count: 1 }] });
+});
+
+test('a new element may have a cycle in a field that the schema ignores', async () => {
+  await storeCounts(1);
+  await bucket.table('t', Counts, { key }).update(1, (row) => {
+    const line = { count: 2, next: {} };
+    line.next = line;
+    return { ...row, lines: [...row.lines, line] };
+  });
+  expect(await openRaw().get(1)).toEqual({ id: 1, lines: [{ count: 1, note: 0 }, { count: 2 }] });
+});
