@@ -1,6 +1,6 @@
 /** A node sets aside what may be the last copy of an acknowledged write, and an ordinary failover pays for no copy. */
 
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
@@ -8,6 +8,8 @@ import { computeSlot } from '../../../src/base/slots.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { getTableKeyMapping, getTableRange } from '../../../src/engine/disk/table-names.js';
 import { emptyDirectory } from '../../../src/node/directory/empty-directory.js';
+import { Replica } from '../../../src/replication/log/replica/replica.js';
+import { SetAsideGate } from '../../../src/replication/log/set-aside/gate.js';
 import { describeReadinessReasons } from '../../../src/replication/readiness-reason.js';
 import { readBackup } from '../../../src/services/backup/format.js';
 import { variants } from '../../support/effort.js';
@@ -67,17 +69,23 @@ type Cluster = Awaited<ReturnType<typeof startCluster>>;
 const SORTED_KEYS = [...KEYS].sort();
 
 describe('the last node is away for longer than the logs reach, and the stores of all others are damaged', () => {
-  async function damageOthers({ world, start, write }: Cluster, beforeReturn = () => {}): Promise<void> {
+  async function damageOthers(
+    { world, start, write }: Cluster,
+    beforeReturn = () => {},
+    withShortLogs?: number[],
+  ): Promise<void> {
     const away = world.machines.length - 1;
     const others = [...Array(away).keys()];
-    onTestFinished(changeLimits({ retainedLogEntries: 0, recentLogEntries: 0 }));
+    if (withShortLogs === undefined)
+      onTestFinished(changeLimits({ retainedLogEntries: 0, recentLogEntries: 0 }));
     world.crash(away, 'keep');
     await world.pass(2500);
     // A Mencius log always keeps some hundred instances.
     const isMencius = world.nodes.get(0)!.data.bucketByName('default')!.replication === 'mencius';
     await write(0, 'missed', Array<string>(isMencius ? 400 : 1).fill('missed'));
     for (let round = 0; round < 5; round++) await write(0, 'v'.repeat(25_000), ['later']);
-    for (const number of others) world.machines[number]!.disk.freeBytes = LIMITS.minFreeDiskBytes / 2;
+    for (const number of withShortLogs ?? others)
+      world.machines[number]!.disk.freeBytes = LIMITS.minFreeDiskBytes / 2;
     await world.pass(2500);
     await world.run(world.nodes.get(0)!, ['DEL', 'later']);
     await world.pass(2500);
@@ -243,6 +251,30 @@ describe('the last node is away for longer than the logs reach, and the stores o
       expect(disk.list(FOLDER)).toHaveLength(when === 'it is stopped' ? 0 : 1);
     },
   );
+
+  test('with Mencius the file has the entries that the node learns while it is written', async () => {
+    const cluster = await startCluster(3, MENCIUS);
+    const { world, write, readAside } = cluster;
+    await write(0, 'intact');
+    await world.pass(2500);
+    const { receive } = Replica.prototype;
+    const { advance } = SetAsideGate.prototype;
+    let slowTurns = 0;
+    onTestFinished(() => void vi.restoreAllMocks());
+    // The log of n2 reaches back far enough, but its entries come after the file has begun.
+    const delayEntries = () => {
+      vi.spyOn(Replica.prototype, 'receive').mockImplementation(function (this: Replica, from, body) {
+        if (slowTurns > 30 || from !== 'n2' || this.host.self !== 'n3' || this.group !== 1)
+          receive.call(this, from, body);
+      });
+      vi.spyOn(SetAsideGate.prototype, 'advance').mockImplementation(function (this: SetAsideGate) {
+        if (++slowTurns > 100) advance.call(this);
+      });
+    };
+    await damageOthers(cluster, delayEntries, [0]);
+    expect(slowTurns).toBeGreaterThan(100);
+    expect(await readAside(2, 'missed')).toEqual(['missed']);
+  });
 
   test('a node without space catches up when the operator accepts the loss', async () => {
     const { world, node, errors, disk } = await returnWithoutSpace(2, PAIR);

@@ -781,6 +781,7 @@ export abstract class Replica<Read>
       if (entries[0]!.index <= this.groupLog.lastIndex()) this.reportDiscardedWrites(entries[0]!.index);
       this.host.log.append(this.logNumber, entries);
       this.#durableIndexTracker.appended(entries);
+      this.state.incoming?.download?.noteAppend(entries[0]!.index);
     }
     if (hardState !== undefined || entries.length > 0 || messagesAfterPersist.length > 0) {
       const last = entries[entries.length - 1];

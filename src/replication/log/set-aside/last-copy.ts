@@ -9,7 +9,8 @@
  * Invariants:
  * - the snapshot is decided only after these slots have passed the gate (`gate.ts`);
  * - a member of a `primary` log first applies the rest of its log, since a restart has left it at its last checkpoint. A member of
- *   another log cannot tell which of these entries were committed, and applies them to the file alone (`replaced-state.ts`).
+ *   another log cannot tell which of these entries were committed, and applies them to the file alone (`replaced-state.ts`);
+ * - the file begins again if the log gets entries meanwhile that the snapshot would erase.
  */
 import { invariant } from '../../../base/errors.js';
 import type { SnapshotSlots } from '../transfer/snapshot-slots.js';
@@ -77,6 +78,11 @@ export class LastCopy {
   /** Called when the snapshot marks records of a slot as lost that are not damaged here. */
   noteLosses(slot: number): void {
     this.#slotsWithLosses.add(slot);
+  }
+
+  /** Called when the log gets entries that the snapshot covers. A Mencius member can learn them from a third one. */
+  noteCoveredEntries(): void {
+    if (this.#phase === 'copying' && this.#options.keepsState) this.#phase = 'outdated';
   }
 
   get #hasDamagedSlots(): boolean {

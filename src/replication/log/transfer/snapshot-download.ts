@@ -169,6 +169,11 @@ export class SnapshotDownload {
     this.#options.wake();
   }
 
+  /** Called when this member's own log is written from this index on. */
+  noteAppend(firstIndex: number): void {
+    if (firstIndex <= this.#slots.baseIndex) this.#lastCopy.noteCoveredEntries();
+  }
+
   /** Does the work of one loop iteration. */
   advance(nowMs: number): void {
     if (this.#spool !== undefined && !this.hasFailed) this.#advanceSpool(this.#spool, nowMs);
