@@ -39,9 +39,11 @@ interface MergedRow {
 /** With `unpaired`, no element of a changed array keeps its hidden fields. */
 type MergeMode = 'paired' | 'unpaired';
 
-/** What has happened to an object: the names of its changed fields as JSON, or that it has left its array. */
+/** What has happened to an object: the names of its changed fields, or the name of the field that it has moved to, as JSON. */
 type Change = string;
-const MOVED: Change = 'moved';
+
+/** Each attempt reads the whole row. This many find the harmful one of 30,000 changes. */
+const MAX_ATTEMPTS = 32;
 
 type RowChildren = ReadonlyMap<string, RowOrigin>;
 const NO_CHILDREN: RowChildren = new Map();
@@ -156,15 +158,20 @@ export class RowUpdate {
     changes: ReadonlySet<Change>,
     check: (merged: MergedRow) => Promise<MergedRow | undefined>,
   ): Promise<MergedRow | undefined> {
-    const harmless = new Set<Change>();
-    const attempt = () => check(this.#mergeRow(returned, 'paired', (change) => harmless.has(change)));
-    let best = await attempt();
+    const attempt = (kept: ReadonlySet<Change>) =>
+      check(this.#mergeRow(returned, 'paired', (change) => kept.has(change)));
+    const halve = (group: readonly Change[]): Change[][] =>
+      group.length < 2 ? [] : [group.slice(0, group.length >> 1), group.slice(group.length >> 1)];
+    let harmless = new Set<Change>();
+    let best = await attempt(harmless);
     if (best === undefined) return undefined;
-    for (const change of changes) {
-      harmless.add(change);
-      const merged = await attempt();
-      if (merged === undefined) harmless.delete(change);
-      else best = merged;
+    // The loop also visits the groups that it adds.
+    const groups = halve([...changes]);
+    for (const group of groups.values().take(MAX_ATTEMPTS)) {
+      const kept = harmless.union(new Set(group));
+      const merged = await attempt(kept);
+      if (merged === undefined) groups.push(...halve(group));
+      else [best, harmless] = [merged, kept];
     }
     return best;
   }
@@ -172,20 +179,20 @@ export class RowUpdate {
   #mergeRow(returned: object, mode: MergeMode, keepsAfter = (_change: Change) => true): MergedRow {
     const pairsElements = mode === 'paired';
     const retained: RetainedFields = new Map();
-    const ancestors = new Set<unknown>();
+    const newParts = new Map<unknown, unknown>();
     const mergeFields = (part: object, origin: RowOrigin, keepsHidden: boolean): object => {
       const children = this.#getChildren(origin);
       const hidden = keepsHidden ? listHiddenNames(origin).filter((name) => !Object.hasOwn(part, name)) : [];
       const merged = Object.fromEntries([
         ...Object.entries(part)
           .filter(([name, field]) => !this.#isUnchangedDefault(field, children.get(name)))
-          .map(([name, field]) => [name, mergePart(field, children.get(name))]),
+          .map(([name, field]) => [name, mergePart(field, children.get(name), name)]),
         ...hidden.map((name) => [name, getOwnField(origin.stored as object, name)]),
       ]) as object;
       retained.set(merged, new Set(hidden));
       return merged;
     };
-    const mergeElements = (part: readonly unknown[], origin: RowOrigin): unknown[] => {
+    const mergeElements = (part: readonly unknown[], origin: RowOrigin, place: string): unknown[] => {
       const children = [...this.#getChildren(origin).values()];
       const own = new Map(children.map((child) => [child.read, child]));
       // A copy stands for an equal element that has not come back itself.
@@ -197,24 +204,31 @@ export class RowUpdate {
       for (const doubtful of copies.doubtful) rejectGuess(this.#findHiddenName(doubtful));
       return part.map((element, at) => {
         const known = this.#origins.get(element);
-        return mergePart(element, known ? own.get(known.read) : copies.origins.get(at));
+        return mergePart(element, known ? own.get(known.read) : copies.origins.get(at), place);
       });
     };
     // A new object may hold some that the callback has got.
-    const mergeNewPart = (part: unknown): unknown => {
-      if (!pairsElements || !hasInnerParts(part) || ancestors.has(part)) return part;
-      if (!Array.isArray(part) && (!hasFields(part) || isInstance(part))) return part;
-      ancestors.add(part);
-      const entries = Object.entries(part).map(([name, child]) => [name, mergePart(child, undefined)]);
-      ancestors.delete(part);
-      return Array.isArray(part) ? entries.map(([, child]) => child) : Object.fromEntries(entries);
+    const mergeNewPart = (part: unknown, place: string): unknown => {
+      if (!pairsElements || !hasInnerParts(part) || newParts.has(part)) return newParts.get(part) ?? part;
+      // A cycle ends at this entry.
+      newParts.set(part, part);
+      if (Array.isArray(part))
+        newParts.set(
+          part,
+          part.map((child) => mergePart(child, undefined, place)),
+        );
+      else if (hasFields(part) && !isInstance(part)) {
+        const fields = Object.entries(part).map(([name, child]) => [name, mergePart(child, undefined, name)]);
+        newParts.set(part, Object.fromEntries(fields));
+      }
+      return newParts.get(part);
     };
-    const mergePart = (part: unknown, atPath: RowOrigin | undefined): unknown => {
+    const mergePart = (part: unknown, atPath: RowOrigin | undefined, place: string): unknown => {
       // An object may have moved, or lie at two paths.
       const known = this.#origins.get(part);
       const origin = pairsElements && known !== undefined && known.read !== atPath?.read ? known : atPath;
-      if (origin === undefined) return mergeNewPart(part);
-      if (origin !== atPath && !keepsAfter(MOVED)) return part;
+      if (origin === undefined) return mergeNewPart(part, place);
+      if (origin !== atPath && !keepsAfter(JSON.stringify(place))) return part;
       if (origin.stored === undefined) {
         if (isObject(part)) rejectGuess(origin.fieldAtRisk);
         return part;
@@ -223,7 +237,7 @@ export class RowUpdate {
         this.#retainHiddenFields(origin, retained);
         return origin.stored;
       }
-      if (Array.isArray(part)) return pairsElements ? mergeElements(part, origin) : part;
+      if (Array.isArray(part)) return pairsElements ? mergeElements(part, origin, place) : part;
       if (!hasFields(part) || !hasFields(origin.stored) || isInstance(part)) return part;
       const hasHidden = known?.read === origin.read && listHiddenNames(origin).length > 0;
       return mergeFields(

@@ -345,3 +345,50 @@ test('a new element may have a cycle in a field that the schema ignores', async 
   });
   expect(await openRaw().get(1)).toEqual({ id: 1, lines: [{ count: 1, note: 0 }, { count: 2 }] });
 });
+
+test.each([
+  ['removed', (lines: object[]) => lines.shift(), [1, 2]],
+  ['inserted', (lines: object[]) => lines.unshift({ count: 9 }), [undefined, 0, 1, 2]],
+])('copies keep their fields when an element before them is %s', async (_, change, notes) => {
+  await storeCounts(1, 2, 2);
+  await bucket.table('t', Counts, { key }).update(1, (row) => {
+    const copy = structuredClone(row);
+    change(copy.lines);
+    return copy;
+  });
+  expect(await listNotes()).toEqual(notes);
+});
+
+test('a moved element keeps its fields although a new object that holds it too would read them', async () => {
+  await storeCounts(1);
+  const Logged = Row.extend({
+    open: z.array(Plain),
+    lines: z.array(Plain),
+    log: z.array(z.object({ was: z.unknown() })),
+  });
+  await openRaw().update(1, { open: [{ count: 2, note: 1 }], log: [] });
+  await bucket.table('t', Logged, { key }).update(1, (row) => {
+    const line = row.open.pop()!;
+    return { ...row, lines: [...row.lines, line], log: [{ was: line }] };
+  });
+  expect(await openRaw().get(1)).toMatchObject({ log: [{ was: expect.not.objectContaining({ note: 1 }) }] });
+  expect(await listNotes()).toEqual([0, 1]);
+});
+
+test('a new array may have holes, and a new object may lead to the same ones in countless ways', async () => {
+  await storeCounts(1);
+  const Seated = Counts.extend({ seats: z.array(Plain.nullable().default(null)).optional() });
+  await bucket.table('t', Seated, { key }).update(1, (row) => {
+    const friends: object[] = [];
+    for (let count = 0; count < 30; count++) friends.push({ count, friends: [...friends] });
+    const guest = { count: 1, friends };
+    row.seats = [];
+    row.seats[1] = guest;
+    return countFirst(row);
+  });
+  expect(await openRaw().get(1)).toEqual({
+    id: 1,
+    lines: [{ count: 2, note: 0 }],
+    seats: [null, { count: 1 }],
+  });
+});

@@ -35,27 +35,31 @@ export function matchCopies<Origin extends { readonly read: unknown }>(
   copies: ReadonlyMap<number, unknown>,
   former: ReadonlyMap<number, Origin>,
 ): MatchedCopies<Origin> {
-  const origins = new Map(
-    former
-      .entries()
-      .filter(([at, { read }]) => copies.has(at) && findDifferingPath(read, copies.get(at)) === undefined),
-  );
-  const others = [...copies.keys()].filter((at) => !origins.has(at));
-  const spare = Map.groupBy(
-    former.entries().filter(([at]) => !origins.has(at)),
-    ([, { read }]) => toContentKey(read),
-  );
-  for (const at of others) {
-    const [, origin] = spare.get(toContentKey(copies.get(at)))?.shift() ?? [];
-    if (origin !== undefined) origins.set(at, origin);
+  const origins = new Map<number, Origin>();
+  const formerPositions = Map.groupBy(former.keys(), (at) => toContentKey(former.get(at)!.read));
+  for (const [content, positions] of Map.groupBy(copies.keys(), (at) => toContentKey(copies.get(at)))) {
+    const [from, to] = [new Set(formerPositions.get(content)), new Set(positions)];
+    // Equal elements keep their order. If one of them was changed, the others have probably stayed in place.
+    const stayed = from.size === to.size ? new Set<number>() : from.intersection(to);
+    const moved = from.difference(stayed).values();
+    for (const at of positions) {
+      const source = stayed.has(at) ? at : moved.next().value;
+      if (source !== undefined) origins.set(at, former.get(source)!);
+    }
   }
+  if (origins.size === former.size) return { origins, doubtful: [] };
   // Adding 1 to each of 1, 2 and 3 looks like dropping the first and appending 4.
   const findOnlyChange = (at: number): string | undefined => {
     const names = listChanged(former.get(at)?.read, copies.get(at));
     return names.length === 1 ? names[0] : undefined;
   };
-  const edited = new Set(others.filter((at) => !origins.has(at)).map(findOnlyChange));
+  const edited = new Set(
+    copies
+      .keys()
+      .filter((at) => !origins.has(at))
+      .map(findOnlyChange),
+  );
   edited.delete(undefined);
-  const doubtful = others.flatMap((at) => (edited.has(findOnlyChange(at)) ? (origins.get(at) ?? []) : []));
+  const doubtful = [...origins].flatMap(([at, origin]) => (edited.has(findOnlyChange(at)) ? origin : []));
   return { origins, doubtful };
 }
