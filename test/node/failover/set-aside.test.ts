@@ -263,7 +263,11 @@ describe('the last node is away for longer than the logs reach, and the stores o
     onTestFinished(() => void vi.restoreAllMocks());
     // The log of n2 reaches back far enough, but its entries come after the file has begun.
     const delayEntries = () => {
-      vi.spyOn(Replica.prototype, 'receive').mockImplementation(function (this: Replica, from, body) {
+      vi.spyOn(Replica.prototype, 'receive').mockImplementation(function (
+        this: Replica<unknown>,
+        from,
+        body,
+      ) {
         if (slowTurns > 30 || from !== 'n2' || this.host.self !== 'n3' || this.group !== 1)
           receive.call(this, from, body);
       });
