@@ -349,6 +349,16 @@ test('a new element may have a cycle in a field that the schema ignores', async 
 test.each([
   ['removed', (lines: object[]) => lines.shift(), [1, 2]],
   ['inserted', (lines: object[]) => lines.unshift({ count: 9 }), [undefined, 0, 1, 2]],
+  [
+    'inserted, and a twin is appended',
+    (lines: object[]) => lines.unshift({ count: 9 }) + lines.push({ count: 2 }),
+    [undefined, 0, 1, 2, undefined],
+  ],
+  [
+    'inserted, and the last one changes',
+    (lines: object[]) => lines.splice(-1, 1, { count: 5 }).length + lines.unshift({ count: 9 }),
+    [undefined, 0, 1, undefined],
+  ],
 ])('copies keep their fields when an element before them is %s', async (_, change, notes) => {
   await storeCounts(1, 2, 2);
   await bucket.table('t', Counts, { key }).update(1, (row) => {

@@ -36,18 +36,19 @@ export function matchCopies<Origin extends { readonly read: unknown }>(
   former: ReadonlyMap<number, Origin>,
 ): MatchedCopies<Origin> {
   const origins = new Map<number, Origin>();
+  const hasSameLength = copies.size === former.size;
   const formerPositions = Map.groupBy(former.keys(), (at) => toContentKey(former.get(at)!.read));
   for (const [content, positions] of Map.groupBy(copies.keys(), (at) => toContentKey(copies.get(at)))) {
     const [from, to] = [new Set(formerPositions.get(content)), new Set(positions)];
     // Equal elements keep their order. If one of them was changed, the others have probably stayed in place.
-    const stayed = from.size === to.size ? new Set<number>() : from.intersection(to);
+    const stayed = hasSameLength && to.size < from.size ? from.intersection(to) : new Set<number>();
     const moved = from.difference(stayed).values();
     for (const at of positions) {
       const source = stayed.has(at) ? at : moved.next().value;
       if (source !== undefined) origins.set(at, former.get(source)!);
     }
   }
-  if (origins.size === former.size) return { origins, doubtful: [] };
+  if (!hasSameLength) return { origins, doubtful: [] };
   // Adding 1 to each of 1, 2 and 3 looks like dropping the first and appending 4.
   const findOnlyChange = (at: number): string | undefined => {
     const names = listChanged(former.get(at)?.read, copies.get(at));
