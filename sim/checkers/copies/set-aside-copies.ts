@@ -17,7 +17,7 @@ import { readStateAtLogEnd } from '../../../src/replication/log/set-aside/replac
 import { SLOT_REQUEST, type SlotRequest } from '../../../src/replication/log/transfer/slot-transfer-codec.js';
 import type { SimulatedCluster } from '../../cluster.js';
 import type { ClusterNode } from '../../cluster-node.js';
-import { patchHidden, undoAll } from '../../patch.js';
+import { patchHidden, patchMethod, undoAll } from '../../patch.js';
 import { SimulationViolation } from '../violation.js';
 
 /** Ends a run without a violation. */
@@ -42,6 +42,25 @@ function readRecords(replica: DataReplica): Map<number, Buffer[]> {
     if (records.length > 0) slots.set(slot, records);
   }
   return slots;
+}
+
+/**
+ * Returns the slots that a decision gives up. Until the spool is installed, further ones count as missing: those that the sender
+ * lacked when it took the metadata, and that have arrived all the same.
+ */
+function listDeclaredMissing({ machine }: DataReplica, decide: () => void): number[] {
+  const declared: number[] = [];
+  const undo = patchMethod(machine, 'declareMissing', (declare) => (slots, isCurrent) => {
+    const listed = [...slots];
+    declared.push(...listed);
+    declare.call(machine, listed, isCurrent);
+  });
+  try {
+    decide();
+  } finally {
+    undo();
+  }
+  return declared;
 }
 
 export class SetAsideCopies {
@@ -84,13 +103,18 @@ export class SetAsideCopies {
       if ((replica.state.incoming?.download?.progress?.lackedSlots ?? 0) === 0) return next(args);
       const records = readRecords(replica);
       const { hasDiverged } = replica.state;
-      next(args);
-      if (replica.state.rules.snapshot === 'decided') this.#check(replica, records, hasDiverged);
+      const lacked = listDeclaredMissing(replica, () => next(args));
+      if (replica.state.rules.snapshot === 'decided') this.#check(replica, lacked, records, hasDiverged);
       return undefined;
     });
   }
 
-  #check(replica: DataReplica, records: ReadonlyMap<number, readonly Buffer[]>, hadDiverged: boolean): void {
+  #check(
+    replica: DataReplica,
+    lacked: readonly number[],
+    records: ReadonlyMap<number, readonly Buffer[]>,
+    hadDiverged: boolean,
+  ): void {
     const node = this.#cluster.nodes.find(({ id }) => id === replica.host.self)!;
     const { disk } = node.machine;
     const files = disk
@@ -98,7 +122,6 @@ export class SetAsideCopies {
       .files.flatMap(({ path, bytes }) =>
         path.includes(`/${SET_ASIDE_FOLDER}/`) ? [Buffer.from(bytes)] : [],
       );
-    const lacked = [...replica.machine.missingSlots];
     const erased = lacked.find((slot) =>
       records.get(slot)?.some((record) => !files.some((file) => file.includes(record))),
     );
