@@ -17,7 +17,7 @@ export function readRelease(folder: string): Release {
   return { folder, version, program: join(folder, 'dist/src/cli/main.js') };
 }
 
-export type Version = '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0' | '0.8.0' | '0.9.0';
+export type Version = '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0' | '0.8.0' | '0.9.0' | '0.10.0';
 
 /** The release from which users come to this build. */
 export const LAST_RELEASE: Version = '0.9.0';

@@ -48,6 +48,7 @@ const RELEASES = [
   { version: '0.7.0', format: 2, level: 5 },
   { version: '0.8.0', format: 2, level: 5 },
   { version: '0.9.0', format: 2, level: 5 },
+  { version: '0.10.0', format: 2, level: 6 },
 ];
 
 /** These have the format and the level of 0.9. */
