@@ -31,6 +31,8 @@ afterAll(() => node?.fleet.stop());
 
 test.each(CHOSEN)('%s: the limit is %i', async (_, limit, probe) => {
   if (IS_CAMPAIGN || !probe.isLarge) await probe.attempt(node, limit);
+  // A node holds writes back while its checkpoints lag, and those of several large probes take longer than a request may wait.
+  if (IS_CAMPAIGN && probe.isLarge) await node.untilCheckpoint();
   await expect(probe.attempt(node, limit + 1).then(() => 'accepted')).rejects.toThrow(probe.error);
 });
 

@@ -83,12 +83,17 @@ export class ProbedNode {
     return [...info.matchAll(new RegExp(`,${kind}=(\\d+)`, 'g'))].map(([, index]) => Number(index));
   }
 
-  async crashAfterCheckpoint(): Promise<void> {
+  /** Waits until a checkpoint has all writes so far. */
+  async untilCheckpoint(): Promise<void> {
     const last = await this.#listIndexes('last');
     expect(last).not.toEqual([]);
     const isDurable = async () =>
       (await this.#listIndexes('durable')).every((index, at) => index >= last[at]!) || undefined;
     await waitFor('a checkpoint', TIMEOUT_MS, isDurable, 500);
+  }
+
+  async crashAfterCheckpoint(): Promise<void> {
+    await this.untilCheckpoint();
     await this.fleet.kill('n1');
   }
 }
