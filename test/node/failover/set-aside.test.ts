@@ -1,7 +1,8 @@
 /** A node sets aside what may be the last copy of an acknowledged write, and an ordinary failover pays for no copy. */
 
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
+import { patchHidden, undoAll } from '../../../sim/patch.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { computeSlot } from '../../../src/base/slots.js';
@@ -257,23 +258,19 @@ describe('the last node is away for longer than the logs reach, and the stores o
     const { world, write, readAside } = cluster;
     await write(0, 'intact');
     await world.pass(2500);
-    const { receive } = Replica.prototype;
-    const { advance } = SetAsideGate.prototype;
     let slowTurns = 0;
-    onTestFinished(() => void vi.restoreAllMocks());
     // The log of n2 reaches back far enough, but its entries come after the file has begun.
     const delayEntries = () => {
-      vi.spyOn(Replica.prototype, 'receive').mockImplementation(function (
-        this: Replica<unknown>,
-        from,
-        body,
-      ) {
-        if (slowTurns > 30 || from !== 'n2' || this.host.self !== 'n3' || this.group !== 1)
-          receive.call(this, from, body);
-      });
-      vi.spyOn(SetAsideGate.prototype, 'advance').mockImplementation(function (this: SetAsideGate) {
-        if (++slowTurns > 100) advance.call(this);
-      });
+      const undos = [
+        patchHidden(Replica.prototype, 'receive', (replica, args, next) => {
+          const isAway = replica instanceof Replica && replica.host.self === 'n3' && replica.group === 1;
+          return slowTurns > 30 || args[0] !== 'n2' || !isAway ? next(args) : undefined;
+        }),
+        patchHidden(SetAsideGate.prototype, 'advance', (_, args, next) =>
+          ++slowTurns > 100 ? next(args) : undefined,
+        ),
+      ];
+      onTestFinished(undoAll(undos));
     };
     await damageOthers(cluster, delayEntries, [0]);
     expect(slowTurns).toBeGreaterThan(100);
