@@ -155,8 +155,13 @@ function runQuoinClient(name) {
 async function awaitNone(kind, list) {
   const deadlineMs = Date.now() + STUCK_MS;
   const hasEnded = () => [...harm].some((line) => line.startsWith('ended'));
-  while ((await list()).length > 0 && Date.now() < deadlineMs && !hasEnded()) await sleep(POLL_MS);
-  for (const name of await list()) harm.add(`${kind}: ${name}`);
+  // The last result counts, because a stalled job becomes active again when a worker takes it.
+  let remaining = await list();
+  while (remaining.length > 0 && Date.now() < deadlineMs && !hasEnded()) {
+    await sleep(POLL_MS);
+    remaining = await list();
+  }
+  for (const name of remaining) harm.add(`${kind}: ${name}`);
 }
 
 async function listAwayFrom(master) {
