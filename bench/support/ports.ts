@@ -11,6 +11,8 @@ import { isFree } from '../../src/embed/ports.js';
 const FIRST_PORT = 30_000;
 const BLOCK_PORTS = 64;
 const BLOCKS = 12;
+/** A node that is added takes the next ports, so a cluster at the end of a block would grow into that of another process. */
+const ADDED_NODES = 6;
 
 /** First port of this process's block, and the position of the next cluster in it. */
 let ownBlock: Promise<number> | undefined;
@@ -44,7 +46,7 @@ export async function freeBasePort(offsets: readonly number[]): Promise<number> 
   ownBlock ??= takeBlock();
   const first = await ownBlock;
   for (let attempt = 0; attempt < BLOCK_PORTS; attempt++) {
-    if (nextPort + width > BLOCK_PORTS) nextPort = 1;
+    if (nextPort + width + ADDED_NODES > BLOCK_PORTS) nextPort = 1;
     const base = first + nextPort;
     nextPort += width;
     let free = true;
