@@ -20,6 +20,8 @@ const HOUR_MS = 3_600_000;
 const ACTIVE_JOBS = 2;
 /** BullMQ also emits these when its node restarts. They are not failed calls, because ioredis connects again. */
 const CONNECTION_ERRORS = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE'];
+/** ioredis emits this when no Sentinel names a master, as in an election that takes longer than they wait. Its calls go on waiting. */
+const NO_MASTER = /^All sentinels are unreachable\. Retrying from scratch/;
 /** The kinds of jobs in the busy queue. A job with `attempts` fails once. */
 const KINDS = [{}, { delay: 400 }, { priority: 3 }, { attempts: 2, backoff: 100 }];
 /** A job whose delivery is lost returns when its lock has expired. */
@@ -38,7 +40,9 @@ if (route === 'Sentinel') {
 }
 
 const isExpected = ({ code, message }) =>
-  CONNECTION_ERRORS.includes(code) || (failsOver && REPEATED_COMPLETION.test(message));
+  CONNECTION_ERRORS.includes(code) ||
+  NO_MASTER.test(message) ||
+  (failsOver && REPEATED_COMPLETION.test(message));
 
 /** A queue that records which jobs were added, ran to their end, and were reported as completed. */
 class CountedQueue {
