@@ -38,10 +38,13 @@ export class RootFolder {
     this.path = path;
   }
 
-  /** Makes what the image `node:*-slim` has: a minimal Debian, Node.js with npm, and the user `node`. Node.js is the one that runs this script. */
+  /**
+   * Makes what the image `node:*-slim` has: a minimal Debian, Node.js with npm and the libatomic that it links, and the user `node`.
+   * Node.js is the one that runs this script.
+   */
   static bootstrap(path, suite) {
     run('debootstrap', 'unshare', [
-      ...[...PRIVATE, '--mount-proc', 'debootstrap', '--variant=minbase'],
+      ...[...PRIVATE, '--mount-proc', 'debootstrap', '--variant=minbase', '--include=libatomic1'],
       ...[suite, path, debianMirror()],
     ]);
     const root = new RootFolder(path);
